@@ -1,13 +1,13 @@
-"""Claims for Python programs on a node: at most one node has a name.
+"""The Python API for claims. A claim is a cluster-wide named lock that at most one node holds at a time.
 
     from quorate import claims
 
     with claims.claim("backup", wait_seconds=60) as held:
         if held:
-            ...  # on this node alone, and by this program alone
+            ...  # runs only on this node, and only in this program
 
-The name is given back at the end of the block. It needs the store of two nodes (docs/store.md), and the rights of
-root or of the group haclient.
+The claim is released at the end of the block. It needs the two-node key-value store (docs/store.md), and the privileges
+of root or of the group haclient.
 """
 
 from __future__ import annotations
@@ -22,25 +22,28 @@ from quorate.tools.store.guarding import GuardedClaim
 
 
 class ClaimError(Exception):
-    """A claim cannot be decided now, or no store runs on this node; the text says why and what to do. After the block: for two minutes the
-    name could not be given back."""
+    """A claim cannot be decided now, or no store runs on this node. The message says why, and what to do.
+
+    If it is raised after the block, the claim could not be released for two minutes.
+    """
 
 
 @contextmanager
 def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
-    """Yield whether this program has the claim. Raises ClaimError.
+    """Try to take the claim, and yield whether this program holds it. Raises ClaimError.
 
-    The name stays taken until the block is left or the program is killed, and until the processes that the program started meanwhile have
-    exited. A guardian process, which is started with `sys.executable`, sees to that.
+    The claim is held until the block is left or the program is killed, and until the processes that the program started
+    in the meantime have exited. A guardian process, which is started with `sys.executable`, ensures this.
 
-    If the name cannot be given back at once, the end of the block tries it for two minutes, also after an exception. A second Ctrl-C ends
-    this wait. The guardian then keeps trying in the background.
+    If the claim cannot be released at once, the end of the block retries for two minutes, even after an exception. A
+    second Ctrl-C ends this wait. The guardian then keeps trying in the background.
 
-    If the node leaves the cluster within the block, another node can have the claim after 15 s. A program that runs longer than this asks
-    `quorate claim NAME -- COMMAND` to run it, which ends it in time.
+    If the node leaves the cluster within the block, another node can take the claim after 15 s. A program that runs
+    longer than this should be run with `quorate claim NAME -- COMMAND`, which terminates it in time.
 
-    If the node's store is disabled after an error, the program and the processes of the block get SIGTERM, and SIGKILL 5 s later unless the
-    program has left the block. Another node gets the name only after that."""
+    If the node's store is disabled after an error, the program and the processes of the block get SIGTERM, and SIGKILL
+    5 s later unless the program has left the block. Another node gets the claim only after that.
+    """
     with ExitStack() as stack:
         try:
             connection = stack.enter_context(StoreConnection(os.environ))
@@ -55,7 +58,7 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
         guarded.begin()
         try:
             yield True
-        except BaseException:  # it says more than a claim that cannot be given back now
+        except BaseException:  # this exception matters more than a failure to release the claim
             with suppress(CommandFailed):
                 guarded.leave_block()
             raise

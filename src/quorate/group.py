@@ -1,4 +1,5 @@
-"""Groups for applications: join a named group, get its views, send and receive messages in one agreed order.
+"""Group messaging for applications: join a named group, receive its views (membership lists), and exchange totally
+ordered messages.
 
     import asyncio
     from quorate import group
@@ -15,17 +16,20 @@
 
     asyncio.run(main())
 
-It is the same on both engines. A program needs a running node (`quorate run`) and must be root's or a member of the Unix
-group haclient. What is promised, and what is not, stands in docs/group-api.md; in short:
+The API is the same on both engines. A program needs a running node (`quorate run`), and must run as root or as a member
+of the Unix group haclient. The guarantees and their limits are in docs/group-api.md. In short:
 
-* The first event is a `View` with this node in it. Each later event belongs to the view before it.
-* All members receive the same messages in the same order; a message by a member comes after what that member had sent
-  before.
-* Members that go together from one view to the next (`View.together`) have received the same messages in the former.
-* `send` returns when the message has been received here too, in its place. If a change of the nodes makes its fate unknown
-  it raises `MessageLost`: others may have received it or not.
-* When the node, its engine or its manager fails, or this program reads too slowly, the membership ends: `Ended` is raised
-  with the cause. Joining again is a new membership.
+* The first event is a `View` that includes this node. Each later event belongs to the view before it.
+* All members receive the same messages in the same order. A member's messages arrive in the order in which it sent
+  them.
+* Members that move together from one view to the next (`View.together`) have received the same messages in the old
+  view.
+* `send` returns once the message has also been delivered here, in order. If a membership change leaves its outcome
+  unknown,
+  it raises `MessageLost`: the others may or may not have received it.
+* The membership ends if the node, its engine or its manager fails, or if this program reads too slowly. `Ended` is then
+  raised
+  with the cause. Joining again starts a new membership.
 """
 
 from __future__ import annotations
@@ -45,28 +49,35 @@ from quorate.model.engine import applications
 
 MESSAGE_BYTES_MAX = applications.MESSAGE_BYTES_MAX
 _FRAME_MAX = MESSAGE_BYTES_MAX + 65_536
-_EVENTS_MAX = 1024  # then this end reads no further until some are received, or something is to be sent
-_WAITING_BYTES_MAX = 8 * 1024 * 1024  # of messages that are not received while this program sends
-_EVENT_BYTES = 512  # what an event takes beside its payload, about
+# With this many events queued, reading pauses until the program receives some or sends a message.
+_EVENTS_MAX = 1024
+_WAITING_BYTES_MAX = 8 * 1024 * 1024  # The limit for messages that pile up unreceived while the program sends.
+_EVENT_BYTES = 512  # The approximate overhead of an event, beyond its payload.
 _READ_BYTES = 256 * 1024
 
 
 class GroupError(Exception):
-    """Something went wrong with a group; the text says what, where and what to do."""
+    """The base class of group errors. The message says what went wrong, where, and what to do."""
 
 
 class Ended(GroupError):
-    """The membership is over, or could not begin."""
+    """The membership has ended, or could not be established."""
 
 
 class MessageLost(GroupError):
-    """Whether the others have received a message is unknown, or (too long) it was not sent."""
+    """It is unknown whether the other members received a message, or the message was too long to be sent."""
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
-    """Who is in the group: `members` are names of nodes, sorted. `together` are those which came with this node from its
-    former view and have received the same messages in it; the others must be brought up to date. `id` is the same at
-    all members and grows."""
+    """The membership of the group.
+
+    `id` is the same on all members, and increases from view to view.
+
+    `members` are the node names, sorted.
+
+    `together` are the members that came from the previous view with this node and received the same messages in it. The
+    others must be brought up to date.
+    """
 
     id: tuple[int, int, int, int]
     members: tuple[str, ...]
@@ -74,7 +85,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True):
-    """A message that a member has sent to the group. `is_own`: sent by this program."""
+    """A message that a member has sent to the group. `is_own` is true if this program sent it."""
 
     sender: str
     payload: bytes
@@ -85,10 +96,12 @@ Event = View | Message
 
 
 async def join(name: str, *, config: str | os.PathLike[str] | None = None) -> Group:
-    """Become a member of the group `name` (letters, digits, "_", "-", ".", ":"; at most 64) and wait for its first view.
+    """Join the group `name` and wait for its first view. Raises Ended.
 
-    There is one member for each node and group. `config`: the node's quorate.toml (else by QUORATE_CONFIG, else the usual
-    place). Waits while the node's manager is not ready yet; bound it with `asyncio.timeout`. Raises Ended."""
+    A name has at most 64 letters, digits, "_", "-", "." and ":". Each node can have one member per group. `config` is
+    the path of the node's quorate.toml; the default is QUORATE_CONFIG or else the usual location. The call waits for as
+    long as the node's manager is not ready, so limit it with `asyncio.timeout`.
+    """
     try:
         where = places.places(places.load_settings(places.config_path(None if config is None else os.fspath(config))))
     except (places.PlaceError, settings.SettingsError) as error:
@@ -103,7 +116,10 @@ async def join(name: str, *, config: str | os.PathLike[str] | None = None) -> Gr
 
 
 class Group:
-    """One membership; made by `join`. An asynchronous iterator over its events, and a context manager that leaves."""
+    """A membership in a group, created by `join`.
+
+    It is an asynchronous iterator over the group's events, and a context manager that leaves the group on exit.
+    """
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -122,13 +138,16 @@ class Group:
 
     @property
     def view(self) -> View:
-        """The newest view that has come, which may be ahead of the events received."""
-        assert self._view is not None  # `join` waits for it
+        """The newest view that has arrived. It may be ahead of the events that the program has received."""
+        assert self._view is not None  # `join` waits for the first view.
         return self._view
 
     async def send(self, payload: bytes) -> None:
-        """Send a message to all members, this one included; returns when it has arrived here in its place of the order. Several may be
-        under way at once; they keep the order in which `send` was called. Raises MessageLost, Ended."""
+        """Send a message to all members, including this one, and return once it has been delivered here in order.
+
+        Several messages may be in flight at once. They keep the order in which `send` was called. Raises MessageLost or
+        Ended.
+        """
         if len(payload) > MESSAGE_BYTES_MAX:
             raise MessageLost(f"{len(payload)} bytes are more than the {MESSAGE_BYTES_MAX} of one message: cut it")
         if self._ended is not None or self._writer is None:
@@ -136,20 +155,20 @@ class Group:
         self._last_token += 1
         token = self._last_token
         fate = self._sending[token] = asyncio.get_running_loop().create_future()
-        self._room.set()  # its fate comes behind what has not been received
+        self._room.set()  # Its outcome arrives behind the events not yet read, so reading must resume.
         request = applications.GroupSend(token=token, payload=bytes(payload))
         self._writer.write(frames.frame(applications.encode(request)))
         try:
             await self._writer.drain()
             await fate
         except ConnectionError:
-            await asyncio.wait([fate])  # the reader says why
+            await asyncio.wait([fate])  # The reader task reports the cause.
             fate.result()
         finally:
             self._sending.pop(token, None)
 
     async def receive(self) -> Event:
-        """The next view or message, in order. Raises Ended after the last."""
+        """Return the next view or message, in order. Raises Ended after the last one."""
         while not self._events:
             if self._ended is not None:
                 raise self._ended
@@ -168,7 +187,9 @@ class Group:
         return await self.receive()
 
     async def leave(self) -> None:
-        """The others see this node go from the group. What is under way may still arrive there."""
+        """Leave the group. The other members see this node leave, and may still receive its messages that are in
+        flight.
+        """
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
@@ -179,7 +200,7 @@ class Group:
             try:
                 await writer.wait_closed()
             except OSError:
-                pass  # the other side was first
+                pass  # The engine closed the connection first.
 
     async def __aenter__(self) -> Group:
         return self
@@ -221,14 +242,14 @@ class Group:
                     self._room.clear()
                 await self._room.wait()
         except ConnectionError:
-            pass  # it ended with something unread
+            pass  # The engine closed the connection with data still unread.
         except OSError as error:
             cause = f"the connection to the engine broke: {error.strerror}"
         except ValueError as error:
             cause = f"the engine sent what this version does not know: {error}"
         self._end(cause)
         if self._writer is not None:
-            self._writer.close()  # the engine sees it
+            self._writer.close()  # This tells the engine that the member has left.
 
     def _hear(self, event: applications.GroupEvent) -> None:
         match event:
@@ -255,7 +276,7 @@ class Group:
         self._waiting_bytes += _size(event)
 
     def _end(self, cause: str) -> None:
-        """The first cause counts. What has come before can still be received."""
+        """End the membership. Only the first cause is kept. Events that arrived earlier can still be received."""
         if self._ended is None:
             self._ended = Ended(f"group {self.name}: {cause}")
         for fate in self._sending.values():

@@ -1,1 +1,3 @@
-"""What would happen: the simulator and the tools together, which know nothing of each other."""
+"""Commands that predict or test what the cluster would do. They combine the simulator and the tools, which do not
+import each other.
+"""

@@ -1,6 +1,6 @@
-"""The crm shell and other programs on a simulated node: the commands that people and programs type, carried out by themselves.
+"""Runs the real crm shell and other commands against a node of a simulated cluster.
 
-While a command waits for its answer, virtual time passes and the cluster works.
+While a command waits for its reply, virtual time advances and the cluster keeps running.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ PROGRAMS = {"crm": shell.main, "crm_ticket": crm_ticket.main, "explain": _explai
 
 
 class SimulatedWire:
-    """The socket of one node's manager. A manager that ends takes the open question with it."""
+    """A connection to the manager of one simulated node. If the manager exits, the pending request fails."""
 
     def __init__(self, cluster: SimulatedCluster, node: str) -> None:
         self.client = "crm"
@@ -67,7 +67,9 @@ class SimulatedWire:
 
 
 def crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]:
-    """Run `crm TEXT`, or another of PROGRAMS, as if typed on `node`. Return its exit code, and all that it said."""
+    """Run `crm TEXT`, or another of PROGRAMS, as if it were typed on `node`. Return its exit code and all of its
+    output.
+    """
     said = io.StringIO()
     wall = float(cluster.nodes[node].wall)
     call = Invocation(

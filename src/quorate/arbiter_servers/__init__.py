@@ -1,1 +1,1 @@
-"""Services for a cluster that run on a machine outside it: the lock service, and the witness that is built on it."""
+"""Services that support a cluster from a machine outside it: the lock service, and the witness that is built on it."""

@@ -1,7 +1,8 @@
-"""Atomic writes: a file has its former content or its new one, never a part, whoever reads it and whenever the power fails.
+"""Atomic file writes. A reader sees either the old or the new contents, never a part, even after a power failure.
 
-`write` is the one way to replace a file, and `create` the one way to make a file that must not replace another. The new content first
-stands beside the file, under a name of its own that nobody could have prepared as a link.
+`write` is the only way to replace a file, and `create` the only way to make a file that must not replace another. The
+new contents first go to a temporary file in the same directory. It is created exclusively, so that it cannot be a link
+that an attacker has prepared.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 _NEW = ".new-"
-_LEFT_SECONDS = 3600  # a new content that is older was left by a process that was killed
+_LEFT_SECONDS = 3600  # an older temporary file was left by a killed process
 
 
 def write(
@@ -28,9 +29,13 @@ def write(
     is_masked: bool = False,
     prepare: Callable[[int], None] | None = None,
 ) -> None:
-    """Write a file as a whole, in place of the one that is there. `durable`: it also outlives a power cut from now on; not needed in /run,
-    nor for what nobody decides by. `is_masked`: the umask takes from `mode`. `prepare` gets the descriptor of the new content before it
-    takes the name: for an owner or a time. Raises OSError; then all is as it was."""
+    """Write a file atomically, replacing any existing one. Raises OSError, and the old file is then unchanged.
+
+    - `durable`: the file survives a power failure once this returns. That is not needed in /run, or for data that no
+      decision depends on.
+    - `is_masked`: the umask applies to `mode`.
+    - `prepare`: called with the descriptor of the temporary file before the rename, to set an owner or a time.
+    """
     with _beside(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as new:
         os.replace(new, path)
     if durable:
@@ -39,8 +44,11 @@ def write(
 
 
 def create(path: Path, data: bytes, mode: int) -> None:
-    """Makes a new file, durably; the umask takes from `mode`. Raises OSError with `path` as its file name: FileExistsError if the name is
-    taken, also by a link or by who came meanwhile."""
+    """Create a new file durably. The umask applies to `mode`.
+
+    Raises OSError with `path` as its file name. That is FileExistsError if the name is taken, including by a link or by
+    a concurrent writer.
+    """
     try:
         with _beside(path, data, mode, durable=True, is_masked=True, prepare=None) as new:
             os.link(new, path)
@@ -52,24 +60,28 @@ def create(path: Path, data: bytes, mode: int) -> None:
 
 
 def like(former: os.stat_result) -> Callable[[int], None]:
-    """A function for `prepare` that gives the new file the owner and the rights of `former`, a file that belongs to people."""
+    """Return a function for `prepare` that gives the new file the owner and mode of `former`. Use it for files that
+    users maintain.
+    """
 
     def give(descriptor: int) -> None:
         new = os.fstat(descriptor)
         if (new.st_uid, new.st_gid) != (former.st_uid, former.st_gid):
             os.fchown(descriptor, former.st_uid, former.st_gid)
-        os.fchmod(descriptor, stat.S_IMODE(former.st_mode))  # a change of the owner takes some rights away
+        os.fchmod(descriptor, stat.S_IMODE(former.st_mode))  # after fchown, which clears some mode bits
 
     return give
 
 
 def is_unfinished(name: str) -> bool:
-    """Whether a file of this name is a new content that has not taken its place."""
+    """Return whether this is the name of a temporary file that has not been renamed into place."""
     return name.startswith(_NEW)
 
 
 def sync_directory(path: Path) -> None:
-    """Flush a directory, so that names that were given, changed or taken away there outlive a power cut. Raises OSError."""
+    """Flush a directory, so that entries that were created, renamed or removed there survive a power failure. Raises
+    OSError.
+    """
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)
@@ -81,7 +93,9 @@ def sync_directory(path: Path) -> None:
 def _beside(
     path: Path, data: bytes, mode: int, *, durable: bool, is_masked: bool, prepare: Callable[[int], None] | None
 ) -> Iterator[Path]:
-    """The whole new content under a name of its own. After an error, also of who gives it its final name, it is taken away."""
+    """Write the data to a temporary file next to `path`, and yield its path. It is removed on any error, including one
+    in the caller's block.
+    """
     new = path.with_name(f"{_NEW}{path.name}.{threading.get_native_id()}")
     new.unlink(missing_ok=True)
     descriptor = os.open(
@@ -105,9 +119,10 @@ def _beside(
 
 
 def _clear(path: Path) -> None:
-    """Takes away what killed writers of this file have left."""
-    with contextlib.suppress(OSError):  # the file itself is written
+    """Remove the temporary files that killed writers of this file have left."""
+    with contextlib.suppress(OSError):  # the file itself has been written
         for left in path.parent.glob(f"{_NEW}{glob.escape(path.name)}.*"):
-            with contextlib.suppress(OSError):  # its writer has ended meanwhile, or it belongs to another user
+            # its writer has finished meanwhile, or it belongs to another user
+            with contextlib.suppress(OSError):
                 if time.time() - left.stat().st_mtime > _LEFT_SECONDS:
                     left.unlink()

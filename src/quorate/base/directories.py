@@ -1,8 +1,8 @@
-"""The product's own directories: each has the same rights, whoever came first.
+"""Creates quorate's own directories with the same permissions, whichever process creates them first.
 
-A daemon, a command or an agent may be the first on a machine, under any umask; an older version or an administrator may have made a
-directory that is open to more users than it should be. `own` makes it or mends it, so that the next start is enough. `make` is for
-directories in which others have files, too.
+A daemon, a command or an agent may be the first to run on a machine, under any umask. An older release or an
+administrator may have created a directory that is open to too many users. `own` creates such a directory or corrects
+it, so the next start repairs it. `make` is for directories in which other programs have files too.
 """
 
 from __future__ import annotations
@@ -16,12 +16,14 @@ _NO_RIGHTS = (
     errno.EPERM,
     errno.EROFS,
     errno.ENOTSUP,
-)  # of a file system that knows no owners, or is mounted to be read
+)  # Errors from a file system that has no owners or is mounted read-only.
 
 
 def make(path: Path, mode: int) -> None:
-    """Make a directory if it is missing, whatever the umask. Missing ones above it are made too, and all may pass those. One that is there
-    stays as it is. Raises OSError."""
+    """Create a directory with `mode`, regardless of the umask. An existing one is left as it is.
+
+    Missing parents are created too, with mode 0755. Raises OSError.
+    """
     if path.is_dir():
         return
     try:
@@ -33,18 +35,22 @@ def make(path: Path, mode: int) -> None:
         path.chmod(mode)
     except FileExistsError:
         if not path.is_dir():
-            raise  # else another process was faster
+            raise  # If it is a directory, another process created it first.
 
 
 def own(path: Path, mode: int) -> None:
-    """Make a directory that is ours alone, or correct its rights. Afterwards it lets nobody do more than `mode` says, and if root calls, it
-    is root's. Raises OSError."""
+    """Create a directory that only quorate uses, or correct its permissions. Raises OSError.
+
+    Afterwards it permits no more than `mode`, and it belongs to root if the caller is root.
+    """
     make(path, mode)
     _mend(path, mode)
 
 
 def _mend(path: Path, mode: int) -> None:
-    """One that is shared as /tmp is stays as it is: the settings may name it, but it is not ours."""
+    """Correct the owner and mode of a directory. A sticky one such as /tmp is left alone: the settings may name it, but
+    it is shared.
+    """
     found = path.lstat()
     if stat.S_ISLNK(found.st_mode) and found.st_uid not in (0, os.geteuid()):
         raise PermissionError(errno.EPERM, "it is a link that another user has made", str(path))

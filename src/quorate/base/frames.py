@@ -1,7 +1,7 @@
-"""Frames, in which all processes of quorate exchange messages over streams: four bytes of length, big endian, then the value.
+"""The framing that all quorate processes use for messages on streams: a four-byte big-endian length, then the payload.
 
-`read` and `receive` wait for a whole frame. `FrameReader` takes bytes as they come and gives whole frames; `FrameWriter` holds what the
-other side has not read yet, up to a bound. Neither of these two blocks.
+`read` and `receive` wait for a complete frame. `FrameReader` accepts bytes as they arrive and returns complete frames.
+`FrameWriter` buffers what the peer has not read yet, up to a limit. Neither class blocks.
 """
 
 from __future__ import annotations
@@ -12,17 +12,17 @@ import struct
 from collections import deque
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:  # commands that ask once need no event loop
+if TYPE_CHECKING:  # Commands that send a single request need no event loop.
     from asyncio import StreamReader
 
 HEADER_BYTES = 4
 _HEADER = struct.Struct(">I")
-_READ_BYTES = 64 * 1024  # more than malloc takes from its arenas would cost a mapping for each read
+_READ_BYTES = 64 * 1024  # A buffer larger than malloc serves from its arenas would cost an mmap for each read.
 _JOIN_BYTES = 64 * 1024
 
 
 class FrameTooLong(OSError, ValueError):
-    """The other side announced or queued more than is allowed."""
+    """A frame that the peer announced, or the data queued for the peer, exceeds the limit."""
 
 
 def frame(data: bytes) -> bytes:
@@ -30,17 +30,21 @@ def frame(data: bytes) -> bytes:
 
 
 async def read(reader: StreamReader, longest: int) -> bytes:
-    """Read one frame. Raises FrameTooLong, before anything of it is read; IncompleteReadError; OSError."""
+    """Read one frame. Raises FrameTooLong (before reading any of the payload), IncompleteReadError or OSError."""
     return await reader.readexactly(await read_length(reader, longest))
 
 
 async def read_length(reader: StreamReader, longest: int) -> int:
-    """Read the length of the next frame, for a caller that decides by it whether to read on. Raises as `read` does."""
+    """Read only the length of the next frame, so that the caller can decide whether to read on. Raises the same as
+    `read`.
+    """
     return _length(await reader.readexactly(HEADER_BYTES), longest)
 
 
 def receive(connection: socket.socket, longest: int) -> bytes:
-    """Read one frame from a blocking socket. Raises FrameTooLong, EOFError when the other side ends the connection, and OSError."""
+    """Read one frame from a blocking socket. Raises FrameTooLong, EOFError if the peer closes the connection, or
+    OSError.
+    """
     return _exactly(connection, _length(_exactly(connection, HEADER_BYTES), longest))
 
 
@@ -62,7 +66,7 @@ def _exactly(connection: socket.socket, count: int) -> bytes:
 
 
 class FrameReader:
-    """Cuts a stream of bytes into frames. `complete`: how many frames have been so far."""
+    """Splits a byte stream into frames. `complete` is the number of frames completed so far."""
 
     def __init__(self, frame_bytes_max: int) -> None:
         self._limit = frame_bytes_max
@@ -71,11 +75,11 @@ class FrameReader:
 
     @property
     def held(self) -> int:
-        """Bytes of a frame that is not complete."""
+        """The number of buffered bytes, which belong to an incomplete frame."""
         return len(self._buffer)
 
     def feed(self, data: bytes) -> list[bytes]:
-        """The frames that are complete now. Raises FrameTooLong."""
+        """Add bytes from the stream, and return the frames that they complete. Raises FrameTooLong."""
         buffer = self._buffer
         buffer += data
         frames: list[bytes] = []
@@ -87,7 +91,7 @@ class FrameReader:
             end = at + HEADER_BYTES + length
             if len(buffer) < end:
                 break
-            with memoryview(buffer) as whole:  # a slice of the buffer itself would be one copy more
+            with memoryview(buffer) as whole:  # Slicing the buffer itself would make an extra copy.
                 frames.append(bytes(whole[at + HEADER_BYTES : end]))
             at = end
         if at:
@@ -97,7 +101,7 @@ class FrameReader:
 
 
 class FrameWriter:
-    """Bytes that wait for a non-blocking descriptor. `pending` is their number."""
+    """The output buffer for a non-blocking descriptor. `pending` is the number of buffered bytes."""
 
     def __init__(self, pending_bytes_max: int) -> None:
         self._limit = pending_bytes_max
@@ -105,7 +109,7 @@ class FrameWriter:
         self.pending = 0
 
     def put(self, data: bytes) -> None:
-        """Queue a frame for sending. Raises FrameTooLong when the other side does not drain."""
+        """Queue a frame for sending. Raises FrameTooLong if the buffer is full because the peer is not reading."""
         size = len(data) + HEADER_BYTES
         if self.pending + size > self._limit:
             raise FrameTooLong(f"{self.pending + size} bytes wait for a reader; at most {self._limit} are allowed")
@@ -116,7 +120,9 @@ class FrameWriter:
             self._chunks += (_HEADER.pack(len(data)), data)
 
     def flush(self, descriptor: int) -> bool:
-        """Write what fits; True if nothing is left. Raises OSError when the other side is gone."""
+        """Write as much as possible, and return True if nothing is left. Raises OSError if the peer has closed the
+        connection.
+        """
         chunks = self._chunks
         while chunks:
             chunk = chunks.popleft()
@@ -139,7 +145,7 @@ class FrameWriter:
 
 
 def read_available(connection: socket.socket) -> bytes | None:
-    """What has arrived, b"" at the end of the stream, None if nothing waits."""
+    """Return the bytes that have arrived, b"" at the end of the stream, or None if there are none yet."""
     try:
         return connection.recv(_READ_BYTES)
     except BlockingIOError:

@@ -1,6 +1,7 @@
-"""Where the files and programs of quorate and Corosync are on this machine. Commands and the processes of a node must agree on this.
+"""The paths of the files and programs of quorate and Corosync on this machine. Commands and a node's processes must
+agree on them.
 
-Every command loads this module, so it imports large ones only where they are needed.
+Every command loads this module, so it imports large modules only where they are needed.
 """
 
 from __future__ import annotations
@@ -16,31 +17,34 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/quorate.toml"
-LAST_EXIT_FILE = "last-exit"  # in the run directory: why quorate does not run (host/last_exit.py)
+LAST_EXIT_FILE = "last-exit"  # In the run directory. It says why quorate is not running (host/last_exit.py).
 _COROSYNC_PATH = "/usr/sbin:/usr/local/sbin:/sbin:/usr/bin"
 
 
 def config_file(environ: Mapping[str, str]) -> str:
-    """The quorate.toml of a caller with these variables: QUORATE_CONFIG, else the usual place."""
+    """Return the path of quorate.toml for a caller with this environment: QUORATE_CONFIG, or else the default."""
     return environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT
 
 
 def config_path(given: str | None) -> Path:
-    """The quorate.toml of this process, unless another one is given."""
+    """Return the path of this process's quorate.toml, or `override` if that is set."""
     from pathlib import Path
 
     return Path(given or config_file(os.environ))
 
 
 def prefixes() -> tuple[Path, ...]:
-    """The folders that quorate may be installed in: that of the Python environment, and the one above lib/python3.N/site-packages.
-    They differ when pip installs for the system's Python, into /usr/local."""
+    """Return the prefixes that quorate may be installed under: that of the Python environment, and the one above
+    lib/python3.N/site-packages.
+
+    They differ when pip installs into /usr/local for the system's Python.
+    """
     from pathlib import Path
 
     here = Path(_build.installed_directory())
     above = (
         each.parents[min(3, len(each.parents) - 1)] for each in (here.resolve(), here)
-    )  # a folder on the way may be a link
+    )  # A directory in the path may be a symlink.
     return tuple(dict.fromkeys((Path(sys.prefix), *above)))
 
 
@@ -53,14 +57,14 @@ def corosync_conf_path() -> Path:
 
 
 def corosync_program(name: str = "corosync") -> str | None:
-    """The path of one of Corosync's programs, if it is installed."""
+    """Return the path of one of Corosync's programs, or None if it is not installed."""
     import shutil
 
     return shutil.which(name, path=_COROSYNC_PATH)
 
 
 def corosync_runs() -> bool:
-    """Whether a Corosync answers in this network namespace. Its ports are then its own."""
+    """Return whether Corosync is running in this network namespace. If so, its ports are in use by Corosync itself."""
     from quorate.model.settings import corosync
 
     try:

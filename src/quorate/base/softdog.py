@@ -1,6 +1,8 @@
-"""Finds out whether the kernel's software watchdog was loaded with `soft_noboot`, so that it would never reset the machine.
+"""Detect whether the kernel's software watchdog was loaded with `soft_noboot`, in which case it never resets the
+machine.
 
-The kernel does not show this parameter in sysfs. It logs it when the module is loaded; if that line is gone, the places that set it count.
+The kernel does not show this parameter in sysfs, but logs it when the module is loaded. If that log line is gone, the
+kernel command line and the modprobe configuration are read instead.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ def ignores_expiry(root: Path = Path("/")) -> bool:
 
 
 def _kernel_log(path: Path) -> Iterator[str]:
-    """Yield the records that the kernel still has. There are none if this user may not read them."""
+    """Yield the records that are still in the kernel log. Yield nothing if this user may not read it."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     except OSError:
@@ -40,7 +42,7 @@ def _kernel_log(path: Path) -> Iterator[str]:
             except BrokenPipeError:
                 continue  # the kernel has overwritten the next record
             except OSError:
-                return  # there are no more
+                return  # there are no more records
             if not record:
                 return
             yield record.decode(errors="replace")

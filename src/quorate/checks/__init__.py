@@ -1,1 +1,3 @@
-"""How checks run programs: only with the rights of those who can change them, and without traces."""
+"""Safe execution of programs for checks: a program runs only with the privileges of the users who can modify it, and
+leaves no traces.
+"""

@@ -1,7 +1,9 @@
-"""Opens a file for root in a directory that another user can write, such as a log or a shadow configuration in a directory of hacluster.
+"""Opens a file as root in a directory that another user can write, such as a log or a shadow configuration in a
+directory of hacluster.
 
-That user could put a symbolic link there, so that root overwrites a file of the system. So a link of another user is followed only to what
-this user owns. Each component is opened relative to the one before, so nothing can be swapped between the check and the use.
+That user could plant a symbolic link there to make root overwrite a system file. Another user's link is therefore
+followed only to a file that the same user owns. Each path component is opened relative to the previous one, so nothing
+can be swapped between the check and the use.
 """
 
 from __future__ import annotations
@@ -15,7 +17,9 @@ _LINKS_MAX = 40  # as in the kernel
 
 
 def open_file(path: str | os.PathLike[str], flags: int, mode: int) -> int:
-    """Open a file as `os.open` does. Raises OSError: PermissionError if a link of another user leads root to somebody else's file."""
+    """Open a file as `os.open` does. Raises OSError: PermissionError if another user's link leads root to a file that
+    this user does not own.
+    """
     if os.geteuid() != 0:
         return os.open(path, flags, mode)
     try:
@@ -32,7 +36,7 @@ def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -
         return descriptor
 
     current, names = pin("/" if path.startswith("/") else ".", None), path.split("/")[::-1]
-    owners: list[int] = []  # of the links that were followed
+    owners: list[int] = []  # the owners of the links that were followed
     while names:
         name = names.pop() or "."
         try:
@@ -53,7 +57,8 @@ def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -
             raise OSError(errno.EEXIST, os.strerror(errno.EEXIST))
         elif len(owners) >= _LINKS_MAX:
             raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
-        elif status.st_dev == os.stat("/proc").st_dev:  # as behind /dev/stdout: only the kernel can follow it
+        # a magic link, as behind /dev/stdout, which only the kernel can follow
+        elif status.st_dev == os.stat("/proc").st_dev:
             current = pin(name, current, 0)
         else:
             owners.append(status.st_uid)

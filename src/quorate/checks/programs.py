@@ -1,7 +1,8 @@
 """Runs the programs of a check. `run` is the only function that does so (tests/unit/checks/test_check_programs.py).
 
-It guarantees that a program runs only with the rights of those who can change it: root executes nothing that another user can write, and a
-service's user nothing that a third user can write. There is no shell, and time and output are bounded.
+It guarantees that a program runs only with the privileges of the users who can modify it: root executes nothing that
+another user can write, and a service's user nothing that a third user can write. There is no shell, and time and output
+are bounded.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _REASON_MAX = 300
 
 
 class NotChecked(Exception):
-    """The program was not run. The caller must report `reason`: an unknown result is never a good one."""
+    """The program was not run. The caller must report `reason`, because an unknown result must not count as a pass."""
 
     def __init__(self, reason: Sentence) -> None:
         super().__init__(in_words(reason))
@@ -43,12 +44,12 @@ class NotChecked(Exception):
 
 
 class Sandbox(msgspec.Struct, frozen=True, kw_only=True):
-    """Namespaces in which everything that a program writes vanishes (`sandbox_init`)."""
+    """The settings of a sandbox: namespaces in which everything that a program writes is discarded (`sandbox_init`)."""
 
     user: str = ""  # the service's user, or "" for root
     has_own_network: bool = True
     disks: tuple[str, ...] = ()  # mount points of disks that another node has mounted; they are empty here
-    directories: tuple[str, ...] = ()  # what the service expects on these disks
+    directories: tuple[str, ...] = ()  # the directories that the service expects on these disks
 
 
 class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,14 +77,16 @@ def run(
 ) -> ProgramResult:
     """Run a program for a check. Raises NotChecked.
 
-    `loads` names the configuration files, libraries and other programs that it may load or execute. Whatever belongs to a service needs a
-    `sandbox`, where it has no input. Only queries of the system and quorate's own programs run without one.
+    `loads` names the configuration files, libraries and other programs that it may load or execute. A program that
+    belongs to a service needs a `sandbox`, where it gets no standard input. Only system queries and quorate's own
+    programs run without one.
     """
     variables = dict(environ) if environ is not None else {"PATH": os.environ.get("PATH", PATH), "LC_ALL": "C"}
     program = argv[0] if "/" in argv[0] else shutil.which(argv[0], path=variables.get("PATH", PATH))
     if program is None:
         return ProgramResult(code=-1, errors="No such file or directory")
-    executed = () if program == sys.executable else with_interpreter(program)  # this interpreter runs already
+    # this interpreter is already running
+    executed = () if program == sys.executable else with_interpreter(program)
     require_trusted(program, (*executed, *loads), sandbox.user if sandbox is not None else "")
     if sandbox is None:
         return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max)
@@ -102,7 +105,9 @@ def run(
 
 
 def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
-    """Raise NotChecked if root is to start `program`, as `user` or as itself, and somebody else can change one of the paths."""
+    """Raise NotChecked if root is about to start `program`, as `user` or as itself, and another user can modify one of
+    the paths.
+    """
     try:
         uid = pwd.getpwnam(user).pw_uid if user else 0
     except (KeyError, ValueError):
@@ -112,7 +117,7 @@ def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
 
 
 def output(argv: Sequence[str]) -> str:
-    """Return what a query of the system prints, whatever its exit code, or "" if it is not installed. Raises NotChecked."""
+    """Return the output of a system query, whatever its exit code, or "" if it is not installed. Raises NotChecked."""
     return run(argv).out
 
 

@@ -1,16 +1,18 @@
-"""The sandbox of a check: runs one program where whatever it writes vanishes.
+"""The init process of a check's sandbox. It runs one program in an environment where everything that it writes is
+discarded.
 
-`programs.run` starts this file as process 1 of new mount, PID and IPC namespaces. Standard input has the task as JSON: `argv`, `environ`,
-`seconds` and the fields of `programs.Sandbox`. The answer is `{"code": CODE or null, "output": TEXT, "created": [...]}`. If the sandbox
-cannot be set up, nothing runs and the answer is `{"refused": WHY}`.
+`programs.run` starts this file as PID 1 of new mount, PID and IPC namespaces. Standard input has the task as JSON:
+`argv`, `environ`, `seconds` and the fields of `programs.Sandbox`. The reply is `{"code": CODE or null, "output": TEXT,
+"created": [...]}`. If the sandbox cannot be set up, nothing runs and the reply is `{"refused": WHY}`.
 
-1. Every mount becomes read-only. Then each top-level directory, and each file system below it, gets an overlay in memory. What cannot have
-   an overlay stays read-only.
-2. Mount points of disks that are mounted on another node get an empty disk, with the directories that the service expects there.
-3. In a network of its own, every address can be bound.
+1. Every mount becomes read-only. Then each top-level directory, and each file system below it, gets an in-memory
+   overlay. Anything that cannot have an overlay stays read-only.
+2. The mount points of disks that are mounted on another node get an empty file system, with the directories that the
+   service expects there.
+3. If the sandbox has its own network namespace, every address can be bound.
 4. When this process exits, the kernel kills whatever the program has left running.
 
-It runs apart from the rest of the program, so it uses the standard library alone.
+This file runs separately from the rest of quorate, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -52,17 +54,18 @@ HIDDEN_KINDS = (
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 1
 MS_BIND, MS_REC = 4096, 16384
 KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC  # mount(2) has the same numbers for them
+# mount_setattr(2) exists since Linux 5.12. Its system call number is the same on all architectures.
 MOUNT_SETATTR, MOUNT_ATTR_RDONLY, AT_RECURSIVE = (
     442,
     1,
     0x8000,
-)  # Linux 5.12; the number is the same on all architectures
+)
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class RefusedError(Exception):
-    """The sandbox cannot be set up; one sentence."""
+    """The sandbox cannot be set up. The message gives the reason."""
 
 
 def _check(result: int, what: str) -> None:
@@ -108,7 +111,9 @@ def parse_mounts(table: bytes) -> dict[str, str]:
 
 
 def _places() -> dict[str, str]:
-    """Return the top-level directories and the mount points below them, upper ones first, with the kind of each mount."""
+    """Return the top-level directories and the mount points below them, parents first, with the file system type of
+    each mount.
+    """
     with open("/proc/self/mountinfo", "rb") as file:
         mounts = parse_mounts(file.read())
     kinds = {entry.path: "" for entry in os.scandir("/") if entry.is_dir(follow_symlinks=False)} | mounts
@@ -123,18 +128,21 @@ def _places() -> dict[str, str]:
 
 
 def cover() -> list[tuple[str, str, str]]:
-    """Make all writes vanish or fail. Return the mount point, the lower and the upper directory of each overlay."""
+    """Make all writes either go to memory or fail. Return the mount point, lower directory and upper directory of each
+    overlay.
+    """
     sources = []
     for place, kind in _places().items():
         try:
             source = (
-                f"/proc/self/fd/{os.open(place, os.O_PATH | os.O_NOFOLLOW)}"  # it stays valid when the place is covered
+                # stays valid after the overlay is mounted
+                f"/proc/self/fd/{os.open(place, os.O_PATH | os.O_NOFOLLOW)}"
             )
             flags = (
                 os.ST_RDONLY if kind.startswith("fuse") else os.statvfs(source).f_flag
             )  # a user's FUSE server may never answer
         except OSError:
-            continue  # it is gone or closed to root; the overlay above hides it, or it stays read-only
+            continue  # it is gone or inaccessible to root; the parent's overlay hides it, or it stays read-only
         sources.append((place, source, flags))
     set_read_only("/")
     set_read_only("/proc", False)
@@ -170,7 +178,7 @@ def _mount_overlay(place: str, source: str, base: str, flags: int) -> str:
 
 
 def furnish(disks: list[str], directories: list[str]) -> None:
-    """Mount empty disks in place of those that are on another node."""
+    """Mount empty file systems in place of the disks that are on another node, and create the expected directories."""
     for disk in disks:
         if os.path.isdir(disk):
             mount_memory(disk, "16m")
@@ -182,7 +190,7 @@ def furnish(disks: list[str], directories: list[str]) -> None:
 
 
 def open_network() -> None:
-    """Set up this process's own network: the loopback is up, and addresses that are on another node can be bound."""
+    """Set up the private network namespace: bring loopback up, and allow binding addresses that are on another node."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
         asked = struct.pack("16sH14x", b"lo", 0)
         flags = struct.unpack("16sH14x", fcntl.ioctl(own, SIOCGIFFLAGS, asked))[1]
@@ -204,7 +212,7 @@ def perform(task: dict[str, Any]) -> tuple[int | None, str]:
             "group": user.pw_gid,
             "extra_groups": os.getgrouplist(user.pw_name, user.pw_gid),
         }
-    with tempfile.TemporaryFile(dir=TEMPORARY) as file:  # a child that stays behind would hold a pipe open
+    with tempfile.TemporaryFile(dir=TEMPORARY) as file:  # not a pipe, which a lingering child would hold open
         if identity:
             os.fchown(file.fileno(), identity["user"], identity["group"])  # services open /dev/stderr by name
         try:

@@ -1,7 +1,8 @@
-"""Finds out whether another user can change what a path leads to. Root asks this before it executes or loads a file.
+"""Checks whether another user can modify the file that a path leads to. Root checks this before it executes or loads a
+file.
 
-A path is trusted if only trusted users can write the file, each directory above it, and each symbolic link on the way. Nobody else can
-change such a path, so the answer still holds when the file is used.
+A path is trusted if only trusted users can write the file, each directory above it, and each symbolic link on the way.
+No other user can change such a path, so the result is still valid when the file is used.
 """
 
 from __future__ import annotations
@@ -25,9 +26,10 @@ _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|java|node|(?:perl|php|python|ru
 
 
 def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
-    """Return who, other than root and the user `uid`, can change one of the paths, or None if nobody can.
+    """Return a message that says who, other than root and the user `uid`, can modify one of the paths, or None if
+    nobody can.
 
-    A path that does not exist counts as changeable by those who can create it.
+    A path that does not exist counts as modifiable by the users who can create it.
     """
     trusted = _administrators() | {uid}
     return next(filter(None, (_examine_path(path, trusted) for path in dict.fromkeys(paths))), None)
@@ -83,9 +85,8 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
                 status = os.lstat(entry)
             except (FileNotFoundError, NotADirectoryError):
                 return writer
-            if (
-                writer is not None and status.st_uid not in trusted
-            ):  # in a sticky directory, only the owner can replace an entry
+            # In a sticky directory, only the owner can replace an entry.
+            if writer is not None and status.st_uid not in trusted:
                 return say("drill.owned-by", path=decode_name(entry), user=_user_name(status.st_uid))
             if not stat.S_ISLNK(status.st_mode):
                 current = entry

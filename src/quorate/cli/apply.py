@@ -1,4 +1,4 @@
-"""`quorate apply FILE`: options, questions, output and exit codes."""
+"""The command `quorate apply FILE`: its options, confirmation prompts, output and exit codes."""
 
 from __future__ import annotations
 
@@ -33,33 +33,32 @@ from quorate.tools.shell.language.render import is_xml, render
 from quorate.tools.shell.language.render_sets import Rendering
 from quorate.tools.shell.structure import detached
 
-# What `quorate apply` tells: one value, as JSON for programs and as lines for people.
+# The output of `quorate apply` is one `Report`, printed as JSON for programs or as text for people.
 
 
-FORMAT = 1  # of the JSON. Keys may be added under the same number
+FORMAT = 1  # the version of the JSON format; keys may be added without changing it
 
 
 class Report(msgspec.Struct, kw_only=True):
-    """The result of a run of `quorate apply`. `differs`: the cluster was not as the document says. `changed`: this run has changed it, also
-    if it has failed afterwards. `settings` and `difference`: what changes. `machine`: with --local."""
+    """The result of a run of `quorate apply`."""
 
     format: int = FORMAT
     exit_code: int = 0
-    differs: bool = False
-    changed: bool = False
+    differs: bool = False  # the cluster did not match the document
+    changed: bool = False  # this run has changed the cluster, even if it failed afterwards
     summary: str = ""
-    settings: tuple[str, ...] = ()
-    difference: tuple[str, ...] = ()
+    settings: tuple[str, ...] = ()  # the changes to the settings
+    difference: tuple[str, ...] = ()  # the changes to the configuration
     outage: Outage = Outage()
-    kept: tuple[str, ...] = ()
-    ended: tuple[str, ...] = ()
+    kept: tuple[str, ...] = ()  # standby, maintenance and the like that stay in force
+    ended: tuple[str, ...] = ()  # those that the document ends
     warnings: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
-    machine: NodeSetup | None = None
+    machine: NodeSetup | None = None  # only with --local
 
 
 def _plan_lines(report: Report) -> Iterator[str]:
-    """All that is known before anything changes."""
+    """Yield the lines that describe the plan, before anything changes."""
     parts = (
         ("Settings", report.settings),
         ("Configuration" if report.machine is None else report.machine.file, report.difference),
@@ -74,7 +73,7 @@ def _plan_lines(report: Report) -> Iterator[str]:
 
 
 def _outage_words(outage: Outage) -> str:
-    """The worst first."""
+    """Format the predicted outage, with the worst effect first."""
     parts = []
     if outage.lost:
         parts.append(f"{', '.join(outage.lost)} will stop and can run nowhere")
@@ -89,7 +88,7 @@ def _outage_words(outage: Outage) -> str:
     return f"Predicted outage: {'; '.join(parts) or 'none'}."
 
 
-DIFFERS = 2  # exit code of --check
+DIFFERS = 2  # the exit code of --check if the cluster differs
 
 
 @click.command(
@@ -189,7 +188,7 @@ def _export(call: Invocation) -> int:
 
 
 class _Run:
-    """Fills the report, and shows it to a person step by step."""
+    """One run of the command. It fills the report, and prints it step by step."""
 
     def __init__(self, call: Invocation, limits: Limits, *, is_check: bool, is_json: bool, yes: bool) -> None:
         self._call = call
@@ -258,6 +257,7 @@ class _Run:
         return self._report.exit_code
 
     def _goes_on(self, question: str) -> bool:
+        """Return whether to make the change. Ask the user, unless --check or --yes decides it."""
         if not self._report.differs:
             return False
         if self._is_check:
@@ -289,12 +289,15 @@ def _next_steps(found: NodeSetup) -> Iterator[str]:
     yield f"Then start the nodes with `{start_command()}`, and give the same document to `quorate apply` on one of them."
 
 
-# `quorate apply --export`: the document that describes the running cluster, to begin with.
+# `quorate apply --export` prints the document of the running cluster, as a starting point.
 
 
 def _document_of(agreed: Agreed | None, cib: Cib) -> str:
-    """The document that describes a cluster, without what the cluster writes itself, and without standby, maintenance and the like. Secrets
-    are hidden: as they stand there, they keep their values in this cluster."""
+    """Return the document that describes a cluster.
+
+    It leaves out what the cluster writes itself, and operator state such as standby and maintenance. Secrets are
+    masked. If the masked values are applied to this cluster, the secrets keep their values.
+    """
     configuration = operator_state.without_it(cib).configuration
     for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
         if is_the_clusters(pair):
@@ -309,7 +312,7 @@ def _document_of(agreed: Agreed | None, cib: Cib) -> str:
         each for each in listed(objects(configuration)) if each.keyword not in ("node", "property") or len(each.element)
     ]
     texts = [(each.element, render(each, how)) for each in found]
-    whole = {element for element, text in texts if is_xml(text)}  # with the resources in it
+    whole = {element for element, text in texts if is_xml(text)}  # these already include their nested resources
     crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace(
         "\\\n\t", "\\\n    "
     )

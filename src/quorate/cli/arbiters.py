@@ -1,7 +1,12 @@
-"""`quorate arbiters`: what each arbiter says, and (`--table`) what would follow from everything that they may say.
+"""The command `quorate arbiters`: shows each arbiter's current answer or, with `--table`, the outcome of every
+combination of answers.
 
-The state comes from the manager of this node; the DC knows most, since it is the one that asks. The table needs no running
-cluster: it is generated from quorate.toml by the functions that decide.
+Arbiters are the third parties (quorum disk, lock service, witness, ...) that help to decide whether a partition may run
+resources. The current state comes from the local manager. The DC knows the most, because it is the node that queries
+the arbiters.
+
+The table needs no running cluster. It is generated from quorate.toml by the same functions that make the real
+decisions.
 """
 
 from __future__ import annotations
@@ -38,7 +43,7 @@ ROWS_MAX = 600
 
 
 def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> str:
-    """The table as text, one row for each decision; at most ROWS_MAX."""
+    """Format the decision table, with one row per decision and at most ROWS_MAX rows."""
     rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
     names = [arbiter.name for arbiter in speaking(arbiters)]
     head = [
@@ -78,7 +83,7 @@ def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str 
     return "\n".join(lines) + "\n"
 
 
-# What --table shows where no node is set up yet: the two natures of word that a row can hold.
+# The arbiters that --table uses if the node is not configured yet: one that votes and one that can veto.
 EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
 _ANSWER_SECONDS = 10
 
@@ -133,7 +138,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
 
 
 def faults(chosen: settings.Settings) -> dict[str, str]:
-    """What is wrong with each that does not help this node. All are asked."""
+    """Test all arbiters, and return the problem, by name, for each that this node cannot use."""
     where = places.places(chosen)
     found = arbiter_client.try_arbiters(chosen.arbiters, lambda: surroundings(chosen, where))
     for arbiter in chosen.arbiters:
@@ -143,7 +148,7 @@ def faults(chosen: settings.Settings) -> dict[str, str]:
 
 
 def _try(chosen: settings.Settings, as_json: bool) -> int:
-    """Prints what is wrong with each, or that nothing is."""
+    """Test all arbiters, print the result for each, and return the exit code."""
     found = faults(chosen)
     if as_json:
         click.echo(json.dumps(found))
@@ -154,7 +159,7 @@ def _try(chosen: settings.Settings, as_json: bool) -> int:
 
 
 def describe(data: dict[str, Any]) -> str:
-    """The manager's facts (`core/manager/arbiters_told.describe`) as text."""
+    """Format the manager's report on the arbiters (`core/manager/arbiters_told.describe`) as text."""
     lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
     if data["tie_breaker"]:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")

@@ -17,9 +17,10 @@ from quorate.tools.setup.check import examine
     "--config", type=click.Path(dir_okay=False), help="The same as PATH. Other commands have this option, too."
 )
 def check(path: str | None, config: str | None) -> int:
-    """Check quorate.toml and whether this machine fits it.
+    """Check quorate.toml and whether this machine matches it.
 
-    PATH is the file to check. Default: $QUORATE_CONFIG, else the file in /etc/quorate."""
+    PATH is the file to check. Default: $QUORATE_CONFIG, else the file in /etc/quorate.
+    """
     if path and config:
         return fail(Exit.USAGE, f"two files to check, {path} and {config}: give one")
     target = config_path(path or config)

@@ -1,4 +1,8 @@
-"""`quorate claim`: a name that at most one node has."""
+"""`quorate claim`: acquire, show or release a claim, which is a named lock that at most one node holds.
+
+Claims are kept in the two-node key-value store. With a command, a helper process (the guardian) keeps the claim while
+the command runs.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,10 @@ NAME_MAX = 200
 
 
 class _ClaimCommand(click.Command):
-    """Refuses what an empty shell variable leaves of `NAME -- COMMAND`. It would run nothing, and take a name that nobody releases."""
+    """A click command that rejects `NAME -- COMMAND` if an empty shell variable has left out one of the two.
+
+    Such a call would run nothing, and would acquire a claim that is never released.
+    """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         has_separator = "--" in args
@@ -79,11 +86,13 @@ def claim(
     quiet: bool,
     conflict_exit_code: int,
 ) -> int:
-    """Claim NAME for this node: at most one node has it. With a COMMAND (after --), run it, and keep the claim until it and all processes
-    that it started have exited.
+    """Claim NAME for this node: at most one node holds it. With a COMMAND (after --), run it, and keep the claim until
+    it and all processes that it started have exited.
 
-    Exit codes: 0 if this node has the claim now, or had it already; 1 if another node or command has it; 75 if this cannot be decided now.
-    With a COMMAND: the exit code of the command, or 75 if the claim was lost and the command was ended."""
+    Exit codes: 0 if this node holds the claim now, or held it already; 1 if another node or command holds it; 75 if
+    this cannot be decided now. With a COMMAND: the exit code of the command, or 75 if the claim was lost and the
+    command was killed.
+    """
     if not name.strip() or len(name) > NAME_MAX or not name.isprintable():
         raise click.UsageError(f"NAME has 1 to {NAME_MAX} printable characters")
     if release + show + (bool(command) or for_seconds is not None) > 1:
@@ -128,7 +137,7 @@ def _owner(connection: StoreConnection, name: str) -> requests.Claimed:
 
 
 def _run(job: running.GuardedCommand, name: str, program: str) -> int:
-    """Run the command, release the name unless processes are left, and return the exit code."""
+    """Run the command, release the claim unless processes are left, and return the exit code."""
     finished = job.run()
     code: int = Exit.TEMPFAIL
     if finished is None:
@@ -145,7 +154,7 @@ def _run(job: running.GuardedCommand, name: str, program: str) -> int:
 
 
 def _give_back(guarded: GuardedClaim, name: str, finished: Finished | None) -> None:
-    """Give a claim back, and warn if that fails. The exit code is the command's, whatever comes of this."""
+    """Release a claim, and warn if that fails. A failure does not change the exit code, which is the command's."""
 
     def wait(why: CommandFailed) -> None:
         click.echo(

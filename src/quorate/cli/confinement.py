@@ -1,4 +1,6 @@
-"""`quorate confinement`: shows which processes SELinux or AppArmor confines, and switches that on and off."""
+"""`quorate confinement`: shows which of quorate's processes SELinux or AppArmor confines, and switches confinement on
+and off.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,8 @@ _AGAIN = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `sy
 def confinement(context: click.Context) -> int:
     """Show which processes SELinux or AppArmor confines, and what they were denied.
 
-    It is about this machine only. The exit code is 1 if a process is not confined or was denied something."""
+    This covers the local machine only. The exit code is 1 if a process is not confined or was denied something.
+    """
     return _show() if context.invoked_subcommand is None else Exit.OK
 
 
@@ -68,7 +71,7 @@ def on() -> int:
 
 @confinement.command()
 def off() -> int:
-    """Confine nothing: at once, and also after upgrades and boots. No process is restarted."""
+    """Switch confinement off, at once and across upgrades and reboots. No process is restarted."""
 
     def act() -> None:
         directories.make(Path(OFF_FILE).parent, 0o755)
@@ -99,6 +102,7 @@ def remove() -> int:
 
 
 def _as_root(act: Callable[[], object]) -> int:
+    """Run `action` and return the exit code. Refuse if the caller is not root."""
     if os.geteuid() != 0:
         return fail(
             Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root"

@@ -28,7 +28,7 @@ from quorate.tools.peer_requests import keep_secret, stored_secrets
 
 from .wrapper import config_option
 
-CLOCKS_SECONDS = 60  # by so much the nodes' clocks may differ
+CLOCKS_SECONDS = 60  # the nodes' clocks may differ by this much
 _SOCKET = "door.sock"
 _ANSWER_BYTES_MAX = 65_536
 _ANSWER_SECONDS = 15
@@ -36,7 +36,7 @@ P = ParamSpec("P")
 
 
 def reporting_errors(command: Callable[P, int]) -> Callable[P, int]:
-    """Give a command the option --config, and turn its failure into a sentence and an exit code."""
+    """Give a command the option --config, and turn its failure into a message and an exit code."""
 
     @config_option
     @functools.wraps(command)
@@ -138,7 +138,8 @@ def check_user(user: str) -> None:
 def close(user: str) -> int:
     """End all sessions of USER, on all nodes.
 
-    Links that USER has not opened yet are void too. Tokens stay: `quorate token revoke` ends them."""
+    Links that USER has not opened yet become invalid too. Tokens remain valid: use `quorate token revoke` for them.
+    """
     former = max((book_of([secret]).closed.get(user, 0) for secret in stored_secrets(os.environ)), default=0)
     distribute(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCKS_SECONDS, former + 1)).secret(0))
     click.echo(f"The sessions of {user} have ended", err=True)
@@ -146,7 +147,7 @@ def close(user: str) -> int:
 
 
 def distribute(secret: Secret) -> None:
-    """Send a secret to all nodes that are up. A node that is not up is named, and gets it when it comes back."""
+    """Send a secret to all nodes that are up. Nodes that are offline are listed, and get it when they come back."""
     outcome = keep_secret(os.environ, secret)
     if outcome.problem:
         raise CommandFailed(Exit.ERROR, outcome.problem)

@@ -22,9 +22,10 @@ from .lab import fail_on_problem
     help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.",
 )
 def demo(keep: bool, console: bool, engine: str) -> int:
-    """Show a takeover: start a cluster on this machine, and kill its active node.
+    """Show a failover: start a cluster on this machine, and kill its active node.
 
-    The cluster has three nodes and a web server with a floating address. The nodes are namespaces, so they do not change this machine or
-    its network. You need not be root where this system lets users have namespaces."""
+    The cluster has three nodes and a web server with a virtual IP (floating IP). The nodes are namespaces, so they do
+    not change this machine or its network. You need not be root if this system allows user namespaces.
+    """
     fail_on_problem(own_root.enter(controls()))
     return demonstration.show(engine, keep or console, console)

@@ -1,7 +1,8 @@
-"""`quorate detect`: looks at a cluster from outside, once or again and again, and says whether it is in two parts.
+"""The command `quorate detect`: probes a cluster from outside, once or repeatedly, and reports whether it has a split
+brain.
 
-It needs nothing of the cluster: it may run beside ours or any other. Exit codes are those of monitoring plugins: 0 all well,
-1 warning, 2 split brain, 3 something could not be seen or the file cannot be used.
+It needs nothing from the cluster, so it works with quorate and with any other cluster software. The exit codes are
+those of monitoring plugins: 0 OK, 1 warning, 2 split brain, 3 a probe failed or the configuration file cannot be used.
 """
 
 from __future__ import annotations
@@ -33,6 +34,8 @@ _ALARM_TIMEOUT_S = 30.0
 
 
 class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one round of probes: the confirmed findings, those not confirmed yet, and the raw observation."""
+
     findings: tuple[Judgement, ...]
     unconfirmed: tuple[Judgement, ...]
     seen: Observation
@@ -80,14 +83,17 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
 
 
 def load(path: Path) -> detector_file.DetectorFile:
-    """Read the detector's file. Raises SettingsError, OSError."""
+    """Read the detector's configuration file. Raises SettingsError, OSError."""
     with open(path, "rb") as file:
         return detector_file.parse(file.read((1 << 20) + 1), str(path))
 
 
 async def _once(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
-    """Looks until what is seen is confirmed, at most twice as often as it takes when nothing changes meanwhile; what has come
-    and gone all that time is told as it is."""
+    """Probe until the findings are confirmed, print them, and return the exit code.
+
+    At most twice as many rounds are run as a stable result needs. Findings that keep flapping are then reported
+    unconfirmed.
+    """
     looker, confirmation = Prober(file), Confirmation(file.confirm)
     for _ in range(2 * file.confirm):
         outcome = await _look(looker, confirmation)
@@ -101,6 +107,9 @@ async def _once(file: detector_file.DetectorFile, output: str, metrics: str | No
 
 
 async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
+    """Probe until SIGINT or SIGTERM arrives. Print the findings when they change, and run the alarm program when the
+    state changes.
+    """
     looker, confirmation = Prober(file), Confirmation(file.confirm)
     told: object = None
     state = PluginState.OK
@@ -109,7 +118,8 @@ async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | N
         asyncio.get_running_loop().add_signal_handler(number, ended.set)
     while not ended.is_set():
         outcome = await _look(looker, confirmation)
-        if outcome.findings or not outcome.unconfirmed:  # else it may be all well, or not
+        # with only unconfirmed findings, the state is still open
+        if outcome.findings or not outcome.unconfirmed:
             keys = {finding.key for finding in outcome.findings}
             if keys != told:
                 told = keys
@@ -147,7 +157,7 @@ async def _alarm(argv: Sequence[str], outcome: _Outcome) -> None:
 
 
 def _write_metrics(path: str | None, outcome: _Outcome) -> None:
-    """Write the file of metrics, whole or not at all: who reads it sees the former or the new one."""
+    """Write the metrics file atomically, so that a reader sees either the old or the new content."""
     if path is None:
         return
     try:

@@ -1,4 +1,8 @@
-"""`quorate disk`: make, show and check a quorum disk, and write a letter to a node (for the fence agent)."""
+"""The command `quorate disk`: creates, shows and checks a quorum disk, and writes a poison pill to a node (for the
+fence agent).
+
+A poison pill (`Letter` in the code) is a message in a node's slot on the disk that tells the node to self-fence.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ _SLOW_MS = 100
 
 
 class _Given:
-    """What all of them need."""
+    """What every subcommand needs: the node's settings, the arbiter, the device path and the keys."""
 
     def __init__(self, config: str | None, arbiter: str, device: str | None) -> None:
         self.settings = places.load_settings(places.config_path(config))
@@ -106,7 +110,7 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
 @_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def show(config: str | None, arbiter: str, device: str | None, as_json: bool) -> int:
-    """Show the slot of each node, which nodes write, which node has the lock, and eviction letters."""
+    """Show the slot of each node, which nodes write, which node has the lock, and poison pills (eviction letters)."""
     try:
         given = _Given(config, arbiter, device)
         opened = given.open()
@@ -124,6 +128,7 @@ def show(config: str | None, arbiter: str, device: str | None, as_json: bool) ->
 
 
 def _facts(given: _Given, opened: QuorumDisk) -> dict[str, Any]:
+    """Return the state of the disk as a JSON-ready dictionary."""
     header = opened.header
     living = disk_setup.living_slots(opened)
     records = opened.read_records()
@@ -220,7 +225,7 @@ def _slot_line(slot: dict[str, Any]) -> str:
 @disk.command()
 @_options
 def check(config: str | None, arbiter: str, device: str | None) -> int:
-    """Check the quorum disk, its speed and its times."""
+    """Check the quorum disk, its speed and its timing settings."""
     try:
         given = _Given(config, arbiter, device)
         opened = given.open()
@@ -240,7 +245,9 @@ def check(config: str | None, arbiter: str, device: str | None) -> int:
 
 
 def faults(chosen: settings.Settings, arbiter: Arbiter) -> list[str]:
-    """The faults of the disk itself: whether it can be read, is this cluster's, and has whole slots for all."""
+    """Return the problems of the disk itself. It must be readable, belong to this cluster, and have an intact slot for
+    every node.
+    """
     path = Path(arbiter.options.get("device", ""))
     try:
         opened = open_disk(path, chosen.cluster, disk_keys(Path(chosen.key_file)), writable=False)
@@ -267,6 +274,7 @@ def _slot_problems(path: Path, opened: QuorumDisk, chosen: settings.Settings) ->
 
 
 def _problems(given: _Given, opened: QuorumDisk) -> list[str]:
+    """Return the problems of the slots, of the read latency and of the timing settings."""
     found = _slot_problems(given.path, opened, given.settings)
     began = clock.now()
     for _ in range(_SPEED_READS):
@@ -319,6 +327,9 @@ def evict(
 
 
 def _evict(given: _Given, node: str, how: str, letter_ms: int, boot: str, cause: str) -> tuple[bool, str]:
+    """Write a poison pill to the node's slot, and poll until the outcome is known. Return whether the node is off, and
+    a message.
+    """
     node_id = given.settings.id_of(node)
     opened = given.open(writable=True)
     slot = None if node_id is None else opened.header.slot_of(node_id)

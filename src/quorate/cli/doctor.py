@@ -1,4 +1,7 @@
-"""`quorate doctor [--config FILE] [--cib FILE] [--json | --brief | --codes]`."""
+"""The command `quorate doctor [--config FILE] [--cib FILE] [--json | --brief | --codes]`.
+
+It checks the settings, this machine and the cluster for unsafe setups, and prints each finding with its remedy.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,8 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         click.echo("UNKNOWN: the settings cannot be read, so nothing else was looked at")
         return text.UNSEEN
     except (OSError, CibError) as error:
-        named = isinstance(error, OSError) and error.strerror is None  # one of ours
+        # raised by quorate, with a complete message
+        named = isinstance(error, OSError) and error.strerror is None
         click.echo(
             f"error: {error}" if named else f"error: {file}: {getattr(error, 'strerror', None) or error}", err=True
         )

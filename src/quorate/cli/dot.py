@@ -1,7 +1,8 @@
-"""`quorate dot`: a picture of a transition, as text for graphviz or as SVG.
+"""The command `quorate dot`, which draws a transition graph as Graphviz text or as SVG.
 
-The SVG needs no other program: actions stand in rows, each below everything it waits for, ordered within its row by the
-middle of what it waits for; an arrow that another path implies is left out.
+The SVG is laid out here and needs no other program. Actions are arranged in rows, each below all of its prerequisites.
+Within a row they are sorted by the mean horizontal position of their prerequisites. Edges that another path implies are
+left out.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from quorate.tools.invocation import from_process
 from quorate.tools.simulate.summary import dot as for_graphviz
 from quorate.tools.staging import document
 
-ACTIONS_MAX = 2000  # more make no picture
+ACTIONS_MAX = 2000  # a larger graph is unreadable as a picture
 _WIDTH_PER_LETTER, _HEIGHT, _GAP, _ROW = 7, 26, 16, 70
 _FILL = {ActionKind.RESOURCE: "#dff0d8", ActionKind.PSEUDO: "#f5f5f5", ActionKind.CLUSTER: "#f2dede"}
 
@@ -30,7 +31,10 @@ def label(action: Action) -> str:
 
 
 def waits(graph: Graph) -> dict[int, tuple[int, ...]]:
-    """Action -> what it waits for, implied arrows left out. A graph has no cycle, so the reach of each is finite."""
+    """Map each action id to the ids that it waits for, without implied edges (the transitive reduction).
+
+    This relies on a transition graph having no cycles.
+    """
     inputs: dict[int, tuple[int, ...]] = {}
     known = {action.id for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
@@ -49,7 +53,7 @@ def waits(graph: Graph) -> dict[int, tuple[int, ...]]:
 
 
 def _sorted(inputs: dict[int, tuple[int, ...]]) -> list[int]:
-    """What is waited for first."""
+    """Return the action ids so that each comes after all of its prerequisites."""
     left = {number: len(firsts) for number, firsts in inputs.items()}
     after: dict[int, list[int]] = {}
     for number, firsts in inputs.items():
@@ -125,7 +129,7 @@ def svg(graph: Graph) -> str:
 )
 @click.option("-o", "--output", help="Write to this file instead of standard output.")
 def dot(as_svg: bool, file: str | None, output: str | None) -> None:
-    """Draw the actions that the cluster would do now, as text for graphviz or as SVG."""
+    """Draw the actions that the cluster would run now, as Graphviz text or as SVG."""
     call = from_process("quorate", [])
     try:
         root = read_cib(call, file)

@@ -1,4 +1,9 @@
-"""`quorate drill --check [SERVICE...]` and `quorate drill SERVICE [--hard]`."""
+"""`quorate drill --check [SERVICE...]` and `quorate drill SERVICE [--hard]`.
+
+A drill is a test failover: it moves a service to another node and back, and measures the outage. The service's *home*
+is the node on which it ran before. With `--check`, the command only asks the nodes whether they could start the
+services.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +56,8 @@ REFUSED, NOT_DONE = 1, 2  # exit codes
 
 
 class DrilledCluster(msgspec.Struct, frozen=True):
+    """The connection to the cluster, and a snapshot of its status and CIB."""
+
     backend: Backend
     environ: dict[str, str]
     settings: Settings
@@ -107,10 +114,11 @@ def drill(
     is_json: bool,
     yes: bool,
 ) -> int:
-    """Find out whether another node could take over SERVICE, or really try it.
+    """Check whether SERVICE could fail over to another node, or really try it.
 
-    With --check, each node compares what the services need with the node where they run. Without it, the service moves to another node
-    and back. The command first shows how long it will be away, and asks."""
+    With --check, each node compares what the services need with the node where they run. Without it, the service moves
+    to another node and back. The command first shows how long the service will be down, and asks for confirmation.
+    """
     if is_check and (is_hard or target or limit_s or program or file):
         raise click.UsageError("--check only compares: of the other options only --json goes with it")
     if not is_check and (len(names) != 1 or is_json):
@@ -179,9 +187,11 @@ def _tried(
     file: str | None,
     yes: bool,
 ) -> int:
+    """Check the preconditions, plan the drill, ask for confirmation and execute it. Return the exit code."""
     now = int(time.time())
     (service,) = services(cluster.cib, now, (name,))
-    clear(cluster.backend, unpack(cluster.cib.root, now), service.id, expired=True)  # what an earlier drill has left
+    # left over from an earlier drill
+    clear(cluster.backend, unpack(cluster.cib.root, now), service.id, expired=True)
     cib = cluster.backend.cib()
     wrong = _wrong(cluster, cluster.status, cib, service, is_hard)
     home = service.active[0] if service.active else ""
@@ -208,7 +218,7 @@ def _tried(
         click.echo(one_line(line))
     if not yes and not is_agreed("Begin", "Nothing was moved"):
         return REFUSED
-    status = cluster.backend.status()  # the check and the question have taken their time
+    status = cluster.backend.status()  # the check and the prompt took time, so the status may be stale
     cluster = msgspec.structs.replace(cluster, status=status, cib=Cib.parse(status.cib or b""))
     if changed := _changed(cluster, plan):
         return _refused(changed)
@@ -218,7 +228,7 @@ def _tried(
 def _wrong(
     cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool
 ) -> list[str]:
-    """Why the service is not to be drilled at this moment."""
+    """Return the reasons why the service must not be drilled now."""
     now = int(time.time())
     wrong = list(objections(service, status, cib, now))
     home = service.active[0] if service.active else ""
@@ -232,7 +242,7 @@ def _wrong(
 
 
 def _changed(cluster: DrilledCluster, plan: DrillPlan) -> list[str]:
-    """Why the plan does not fit any more."""
+    """Return the reasons why the plan is no longer valid."""
     now = int(time.time())
     (service,) = services(cluster.cib, now, (plan.service.id,))
     if wrong := _wrong(cluster, cluster.status, cluster.cib, service, plan.is_hard):
@@ -252,8 +262,10 @@ def _refused(reasons: list[str]) -> int:
 
 
 def _target(nodes: tuple[str, ...], service: DrilledService, wanted: str | None, checked: Checked) -> str | None:
-    """The node to which the service is to move: of `nodes` the wanted one, or the first. Those that could not start the service are left
-    out."""
+    """Return the node to move the service to: the requested one of `nodes`, or else the first.
+
+    Nodes that could not start the service are excluded.
+    """
     fit = [node for node in nodes if not any(each.severity == "error" for each in checked.of(service, node))]
     return next((node for node in fit if wanted in (None, node) and node in checked.nodes), None)
 
@@ -270,7 +282,7 @@ def _fencings(cluster: DrilledCluster) -> dict[str, fencing_record.Tried]:
 
 
 def _planned(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
-    """The plan with the times that the simulator predicts."""
+    """Return the plan with the outage times that the simulator predicts."""
     from quorate.analysis.drill.predicted import by_move, by_power, predicted_ms
     from quorate.analysis.proof.inputs import NothingToProve, read
 
@@ -297,7 +309,7 @@ def _announcement(plan: DrillPlan) -> Iterator[str]:
 
 @contextmanager
 def _stoppable() -> Iterator[None]:
-    """Treat the signals that end this program as Ctrl-C, so that the service goes home first."""
+    """Treat termination signals like Ctrl-C, so that the service moves back before the command exits."""
 
     def stop(number: int, frame: object) -> None:
         raise KeyboardInterrupt
@@ -311,7 +323,7 @@ def _stoppable() -> Iterator[None]:
 
 
 def _say(line: str) -> None:
-    """The terminal may be closed meanwhile; the service must go home all the same."""
+    """Print a line, ignoring errors. The service must move back even if the terminal has been closed."""
     with suppress(OSError):
         click.echo(one_line(line))
 
@@ -343,7 +355,7 @@ def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, pro
     try:
         with _stoppable():
             done = Trial(plan, cluster.backend, client if is_measured else None, _say).run(begun)
-    except CommandFailed as failure:  # nothing was begun
+    except CommandFailed as failure:  # nothing was started
         drills.tell(
             cluster.environ, DrillRecord(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes
         )
@@ -367,7 +379,7 @@ def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, pro
 
 
 def _addresses(cib: Cib, service: DrilledService) -> list[str]:
-    """The floating ones of the service."""
+    """Return the virtual (floating) IP addresses of the service."""
     found = []
     for primitive in cib.root.iter("primitive"):
         if primitive.get("id") in service.parts and (primitive.get("type") or "").startswith(

@@ -1,4 +1,8 @@
-"""`quorate explain`: of a resource as it is now (`tools/explain`), and of an incident from the recording."""
+"""`quorate explain`: explains the current state of a resource (`tools/explain`), or a past incident from a node's
+recording.
+
+A recording holds the inputs of a node's manager. It consists of segments, one per file.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +25,11 @@ LAST = "last"
 
 
 def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> Incident | None:
-    """Find an incident in the recordings: in the last files first, or in those around the time. In earlier ones only when something began
-    there, or there is nothing."""
+    """Find an incident in a node's recording segments.
+
+    The search starts with the last segment, or with those around `at_ns`. It extends to earlier ones only if nothing
+    was found, or if the incident may have started there.
+    """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND
     from quorate.tools.history.incidents.account import QUIET_NS, chosen, incidents
@@ -51,7 +58,7 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
 
 
 def about(found: FoundRecordings, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
-    """The incident, and the node whose recording tells of it. Raises CommandFailed."""
+    """Return the node whose recording best covers the incident, and the incident. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
     from quorate.tools.history.incidents.account import IncidentCause
 
@@ -60,9 +67,8 @@ def about(found: FoundRecordings, at: str, resource: str | None, node: str | Non
             Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}"
         )
     ends = {name: sources.ends_ns(films[-1]) for name, films in sorted(found.films.items())}
-    tellers = (
-        [node] if node else sorted(ends, key=lambda name: -ends[name])
-    )  # whoever was there to the end has heard the most
+    # The node whose recording ends last has seen the most.
+    tellers = [node] if node else sorted(ends, key=lambda name: -ends[name])
     at_ns = None if at == LAST else terminal.moment(at, ends[tellers[0]])
     first: tuple[str, Incident] | None = None
     for teller in tellers:
@@ -77,7 +83,7 @@ def about(found: FoundRecordings, at: str, resource: str | None, node: str | Non
 
 
 def of_incident(path: Path, at: str, resource: str | None, node: str | None) -> Iterator[str]:
-    """The whole output. Raises CommandFailed."""
+    """Yield the lines of the command's output for an incident. Raises CommandFailed."""
     from quorate.analysis.incidents import text
     from quorate.analysis.replay.sources import find
 
@@ -116,10 +122,11 @@ def explain(
     incident: str | None,
     recording: str | None,
 ) -> None:
-    """Explain why RESOURCE runs where it does, or why it does not run; without a name, how all resources stand; or what happened in an
-    incident.
+    """Explain why RESOURCE runs where it does, or why it does not run. Without a name, show the state of all resources.
+    With --incident, explain what happened in an incident.
 
-    The command also says why RESOURCE is not on another node, and what would move it."""
+    The command also says why RESOURCE is not on another node, and what would move it.
+    """
     if incident is None:
         if recording is not None:
             raise click.UsageError("--recording needs --incident")

@@ -19,7 +19,7 @@ from quorate.tools.invocation import from_process
 
 
 def _with_members(root: etree._Element, resource: str) -> list[str]:
-    """Return the name of a resource, and those of the primitives in it."""
+    """Return the name of a resource and the names of the primitives in it."""
     holders = (element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource)
     return [resource, *(primitive.get("id", "") for holder in holders for primitive in holder.iter("primitive"))]
 
@@ -32,9 +32,11 @@ def _with_members(root: etree._Element, resource: str) -> list[str]:
     "-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input)."
 )
 def explain(resource: str | None, node: str | None, as_json: bool, file: str | None) -> None:
-    """Explain why RESOURCE runs where it does, or why it does not run. Without RESOURCE: how all of them stand, what is wrong first.
+    """Explain why RESOURCE runs where it does, or why it does not run. Without RESOURCE, list the state of all
+    resources, problems first.
 
-    The command also says why RESOURCE is not on another node, and what would move it."""
+    The command also says why RESOURCE is not on another node, and what would move it.
+    """
     if resource is None and node is not None:
         raise click.UsageError("--node needs a RESOURCE")
     call = from_process("quorate", [])

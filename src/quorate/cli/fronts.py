@@ -12,7 +12,7 @@ from quorate.host.volume_export.keeper import start_keeper
 def fronts(foreground: bool) -> int:
     """Serve the volumes that two controllers export.
 
-    The agent ocf:quorate:VolumeFront starts this command. You do not need to run it. It returns when agents can use it, and ends after the
-    last volume was stopped.
+    The agent ocf:quorate:VolumeFront starts this command. You do not need to run it. It returns when agents can use it,
+    and its background process exits after the last volume has stopped.
     """
     return start_keeper(foreground)

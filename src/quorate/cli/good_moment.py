@@ -1,7 +1,10 @@
-"""A good moment for a node to be without its engine: nothing is under way in the cluster, and no other node is reloaded.
+"""Waits until it is safe to restart this node's engine (its membership and messaging process) for `quorate reload`.
 
-Nodes agree on who is first by an attribute that each sets for itself. The log has these changes in one order, so who finds another's
-beside its own takes its own back and waits. It goes with the node: one that is lost meanwhile and fenced holds nobody up.
+It is safe when the cluster is idle and no other node is reloading.
+
+The nodes take turns by means of a node attribute, the reload claim, which each sets for itself. The replicated log puts
+these changes in one order, so a node that sees another claim beside its own withdraws its claim and waits. A claim
+disappears with its node: a node that is lost and fenced during a reload blocks no other.
 """
 
 from __future__ import annotations
@@ -24,20 +27,24 @@ from quorate.supervisor import reloading
 
 STEADY_NS = (
     61 * SECOND
-)  # nodes of older versions take an engine that ends more often for faulty (core/manager/engine_restarts)
+    # nodes of older versions consider an engine faulty if it exits more often than this (core/manager/engine_restarts)
+)
 _AGAIN_SECONDS = 1.0
 _ANSWER_SECONDS = 30
 _IDLE_MS = 5_000
-_BACK_NS = 60 * SECOND  # for a manager that is started again
+_BACK_NS = 60 * SECOND  # how long to wait for a restarting manager
 
 
 def _ending(node: str) -> str:
-    """The command after which nobody takes the node for one that is being reloaded."""
+    """Return the shell command that deletes a node's reload claim."""
     return f"attrd_updater -D -p -n '{ATTRIBUTE}' -N {node}"
 
 
 class GoodMoment:
-    """Waits for a moment at which this node can be reloaded without harm. `say` is told what is waited for, once."""
+    """The cluster-wide turn to reload, acquired when this node can be reloaded safely.
+
+    `report` is called once with each new reason for waiting.
+    """
 
     def __init__(self, where: places.Places, chosen: settings.Settings, say: Callable[[str], None]) -> None:
         self._where, self._chosen, self._say = where, chosen, say
@@ -45,8 +52,10 @@ class GoodMoment:
         self._said = ""
 
     def take(self, timeout_s: int) -> None:
-        """Wait for a good moment, and claim it. The other nodes wait from then on, until `release`. Raises TimeoutError with what was
-        waited for."""
+        """Wait until a reload is safe, and set the claim. Other nodes then wait until `release` is called.
+
+        Raises TimeoutError with the reason for waiting.
+        """
         until = clock.now() + timeout_s * SECOND
         while objection := self._objection() or self._claim():
             if clock.now() > until:
@@ -54,19 +63,21 @@ class GoodMoment:
             if objection != self._said:
                 self._said = objection
                 self._say(f"Waits: {objection}")
-            time.sleep(_AGAIN_SECONDS + 0.1 * self._chosen.node_id)  # two that have met do not meet again
+            # a different delay on each node, so that two nodes do not collide again
+            time.sleep(_AGAIN_SECONDS + 0.1 * self._chosen.node_id)
 
     def claim(self) -> None:
-        """Claim the moment, whatever the other nodes do."""
+        """Set this node's claim, regardless of other nodes."""
         self._set(str(clock.wall()))
 
     def settle(self) -> None:
-        """Wait until the cluster has found what runs on this node, as after each start of its manager."""
+        """Wait until the cluster has probed this node's resources, as it does after every manager start."""
         until = clock.now() + _BACK_NS
         while self._under_way() and clock.now() < until:
             time.sleep(_AGAIN_SECONDS)
 
     def release(self) -> None:
+        """Delete this node's claim. If that keeps failing, report the command that deletes it manually."""
         until = clock.now() + _BACK_NS
         while not self._set(None):
             if clock.now() > until:
@@ -75,13 +86,14 @@ class GoodMoment:
             time.sleep(_AGAIN_SECONDS)
 
     def _claim(self) -> str:
+        """Set the claim, and keep it only if no other member has one. Return the reason for failure, or "" on success."""
         self.claim()
         found = self._ask(protocol.AttributeQuery(serial=1, name=ATTRIBUTE, node=""))
         if not isinstance(found, protocol.AttributeReply):
             return "the manager of this node does not answer"
         names = [
             value.node for value in found.values if value.node in self._members
-        ]  # a remote node could hold up all others for ever
+        ]  # members only: a remote node could otherwise block all others forever
         if names == [self._chosen.node]:
             return ""
         self._set(None)
@@ -91,6 +103,7 @@ class GoodMoment:
         return f"{' '.join(others)} is being reloaded. If that was interrupted, type: {'; '.join(map(_ending, others))}"
 
     def _objection(self) -> str:
+        """Return the reason why this node should not be reloaded now, or "" if there is none."""
         status = self._ask(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
@@ -109,6 +122,7 @@ class GoodMoment:
         )
 
     def _under_way(self) -> str:
+        """Return a reason for waiting if the cluster does not become idle within `_IDLE_MS`, and "" if it does."""
         idle = self._ask(protocol.WaitIdle(serial=1, timeout_ms=_IDLE_MS))
         return (
             ""
@@ -117,6 +131,7 @@ class GoodMoment:
         )
 
     def _set(self, value: str | None) -> bool:
+        """Set the claim attribute, or delete it if `value` is None. Return whether that succeeded."""
         request = f"reload-{os.urandom(8).hex()}"
         said = self._ask(protocol.AttributeSet(serial=1, request=request, name=ATTRIBUTE, value=value, private=True))
         return isinstance(said, protocol.Reply) and said.rc == 0

@@ -1,4 +1,8 @@
-"""`quorate history [list | show | diff | restore]`."""
+"""The command `quorate history [list | show | diff | restore]`.
+
+It shows, compares and restores earlier configurations. A fork is a configuration that a node had but the cluster did
+not adopt.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ _HELP = {"help_option_names": ["-h", "--help"]}
 
 
 class HistorySource:
-    """This node's history, and the cluster if it runs here."""
+    """Access to this node's history, and to the cluster if it runs here."""
 
     def __init__(self, config: str | None) -> None:
         self.call: Invocation = from_process("quorate", sys.argv[1:])
@@ -52,7 +56,7 @@ class HistorySource:
         self.book = ConfigurationHistory(self.state / DIRECTORY)
 
     def present(self) -> Cib:
-        """The CIB of the running cluster; without one the last that this node has had."""
+        """Return the CIB of the running cluster, or the last one in this node's history if the cluster is not running."""
         try:
             return self.live()
         except CommandFailed as failure:
@@ -68,7 +72,7 @@ class HistorySource:
             return backend.cib()
 
     def entry(self, words: str) -> Entry:
-        """Find an entry by number or time. CommandFailed with what there is."""
+        """Find an entry by number or time. Raises CommandFailed, with what is available, if there is no such entry."""
         number = _NUMBER.fullmatch(words)
         if number:
             found = self.book.numbered(words)
@@ -90,7 +94,7 @@ class HistorySource:
         )
 
     def fork(self, name: str) -> Fork:
-        """Fetch a fork from this node or another one. Each that has it hears that somebody has looked."""
+        """Fetch a fork from this node or another one. Every node that has it marks it as seen."""
         wanted = TakeFork(name=name, by=self.call.environ.get("SUDO_USER", "root"))
         found = take_fork(self.state, wanted)
         others = self._holders(name)
@@ -109,7 +113,7 @@ class HistorySource:
         return found
 
     def _holders(self, name: str) -> tuple[str, ...]:
-        """The other nodes that tell of it."""
+        """Return the other nodes that report this fork in their node attributes."""
         try:
             states = self.live().status.iterchildren("node_state")
         except CommandFailed:
@@ -123,6 +127,7 @@ class HistorySource:
         return tuple(node for node, pair in told if node != self.node and name in (pair.get("value") or "").split())
 
     def document(self, words: str) -> Cib:
+        """Return the CIB that `selector` names: "now", a fork, an entry's number or a time."""
         if words == _NOW:
             return self.present()
         return Cib.parse(self.fork(words).document) if FORK_NAME.fullmatch(words) else self.entry(words).cib
@@ -265,7 +270,7 @@ def restore(
 @click.pass_obj
 @told_plainly
 def drills(config: str | None) -> int:
-    """List the takeovers that were tried with `quorate drill`."""
+    """List the failovers that were tested with `quorate drill`."""
     try:
         known = read_drills(HistorySource(config).state).drills
     except OSError as error:

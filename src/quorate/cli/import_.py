@@ -1,4 +1,8 @@
-"""`quorate import [STEP]`: what a cluster of Corosync and Pacemaker is here, and the way to take it over."""
+"""The command `quorate import [STEP]`, which migrates a Corosync and Pacemaker cluster to quorate.
+
+This module works out quorate's files from the old cluster's, and reports what will differ. The later steps are in
+`steps`.
+"""
 
 from __future__ import annotations
 
@@ -37,14 +41,14 @@ STEPS = {
 
 
 class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """All that follows from the former cluster's files, before anything is written."""
+    """Everything that is derived from the old cluster's files, before anything is written."""
 
-    source: peer.Source
-    found: Imported
-    first: Cib
-    key: str | None
-    conf: Path
-    notes: tuple[Difference, ...]
+    source: peer.Source  # Pacemaker's CIB.
+    found: Imported  # The settings that were converted from corosync.conf.
+    first: Cib  # The CIB with which quorate starts.
+    key: str | None  # The text of the key file; None if none is written.
+    conf: Path  # The path of corosync.conf.
+    notes: tuple[Difference, ...]  # What will be different under quorate.
 
 
 @click.command(
@@ -103,9 +107,10 @@ def import_(
     run_dir: str | None,
     force: bool,
 ) -> int:
-    """Change a cluster from Corosync and Pacemaker to quorate while its services run.
+    """Migrate a cluster from Corosync and Pacemaker to quorate while its services run.
 
-    Without a step, the command writes the files of this node."""
+    Without a step, the command writes the files of this node.
+    """
     target = config_path(config)
     try:
         if step == "files" or dry_run:
@@ -133,8 +138,10 @@ def import_(
 
 
 def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], target: Path) -> ImportPlan:
-    """Read the files of Corosync and Pacemaker, and work out quorate's. `given`: keys at the top of quorate.toml. Raises CommandFailed,
-    CannotImport."""
+    """Read the files of Corosync and Pacemaker, and derive quorate's from them.
+
+    `overrides` holds top-level keys of quorate.toml. Raises CommandFailed, CannotImport.
+    """
     root = peer.read_conf(conf)
     source = peer.find_cib(from_process("quorate", []), cib)
     names = {
@@ -163,7 +170,7 @@ def corosync_conf_of(conf: Path, found: Imported) -> list[corosync_conf.ConfProb
 
 
 def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
-    """The name of this machine's node, found by the name of this machine, else by an address that it has."""
+    """Return the name of the local node, identified by the host name or else by a local address."""
     from quorate.model.migration.members import members_of
 
     members, _ = members_of(root, known)
@@ -175,12 +182,13 @@ def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
 
 
 def _missing_agents(cib: Cib) -> Iterator[Difference]:
-    """A note for each agent that this machine lacks, each agent once."""
+    """Yield one note for each agent that is not installed on this machine."""
     missing: dict[str, list[str]] = {}
     for primitive in cib.configuration.iterfind("resources//primitive"):
         standard, provider, kind = (primitive.get(name, "") for name in ("class", "provider", "type"))
         if not ((standard == "ocf" and provider) or (standard == "stonith" and kind.startswith("fence_"))):
-            continue  # units and scripts are looked for when they are needed, and what is no fence agent is told elsewhere
+            # units and scripts are looked up when needed; a device that is not a fence agent is reported elsewhere
+            continue
         if agents.path_of(os.environ, standard, provider, kind) is None:
             name = f"{standard}:{provider}:{kind}" if provider else f"{standard}:{kind}"
             missing.setdefault(name, []).append(primitive.get("id", ""))
@@ -215,7 +223,7 @@ def _faults(look: ImportPlan) -> Iterator[str]:
 
 
 def shown(look: ImportPlan, target: Path) -> Sequence[str]:
-    """What would be written, and all steps."""
+    """Return the lines of a dry run: what would be written, and all steps."""
     settings = look.found.settings
     return [
         f"\n{target} would be:",
@@ -228,7 +236,7 @@ def shown(look: ImportPlan, target: Path) -> Sequence[str]:
 
 
 def write(look: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
-    """Write the imported files, and return the lines to print. Raises CommandFailed, and then nothing was written."""
+    """Write the imported files, and return the lines to print. Raises CommandFailed, in which case nothing was written."""
     settings = look.found.settings
     steps.check_place(settings, target)
     against = list(steps.objections(settings, target, look.found.text, look.key))

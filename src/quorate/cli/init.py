@@ -1,4 +1,6 @@
-"""`quorate init`: what a first quorate.toml looks like. What the file may say is decided in `model.settings`."""
+"""The command `quorate init`, which writes a cluster's first quorate.toml. `model.settings` defines what the file may
+contain.
+"""
 
 from __future__ import annotations
 
@@ -139,8 +141,10 @@ def init(
 
 
 def _strange_addresses(settings: Settings) -> Iterator[str]:
-    """Warnings of addresses that this node has in the file and the machine has not: an error of typing, or a file that is written
-    elsewhere."""
+    """Yield a warning for each of this node's link addresses that this machine does not have.
+
+    Such an address is either a typo, or the file is being written on another machine.
+    """
     for link in settings.links:
         if isinstance(link, UdpLink) and (address := link.addresses.get(settings.node)):
             for problem in examine_address(link.name, address, 0, lambda _address, _port: False):
@@ -171,7 +175,10 @@ def first_configuration(
     places: dict[str, str],
     engine: str = "heartbeat",
 ) -> str:
-    """The text of a new file. Ids are written out, 1, 2, ..., so that a change of address changes nobody's id."""
+    """Return the text of a new quorate.toml.
+
+    Node ids (1, 2, ...) are written explicitly, so that changing an address does not change any id.
+    """
     lines = [
         f"cluster = {toml_text(cluster)}",
         f"node = {toml_text(this)}  # the only line that differs from node to node",

@@ -30,8 +30,9 @@ from quorate.tools.staging import config_option
 def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) -> int:
     """Give quorate.toml and the key to new nodes.
 
-    The command prints what to type on the new nodes, and waits for them. Without NODE, it invites all nodes in quorate.toml that do not
-    run."""
+    The command prints what to type on the new nodes, and waits for them. Without NODE, it invites all nodes in
+    quorate.toml that are not running.
+    """
     path = config_path(config)
     try:
         settings = read_settings(path)

@@ -1,7 +1,8 @@
-"""`quorate join`: this machine becomes a node with the files of one that has called `quorate invite`.
+"""`quorate join`: makes this machine a cluster node, with the files of a node on which `quorate invite` runs.
 
-`judge` decides which node it is, what its quorate.toml says and what is against writing it; that is told to the other side before
-the key is given. What a file held before stays beside it as NAME.old. Nothing is started.
+`plan_join` decides which node this is, what its quorate.toml will contain, and whether anything forbids writing it. The
+inviting node learns the result before it sends the key. A file that is replaced is kept as NAME.old. Nothing is
+started.
 """
 
 from __future__ import annotations
@@ -32,24 +33,27 @@ _LINE_MAX = 1000  # characters of standard input
 
 
 class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """What will be written. `former`: the settings of another cluster that are replaced."""
+    """The configuration that will be written."""
 
     settings: Settings
-    text: str
-    former: Settings | None = None
+    text: str  # The text of the new quorate.toml.
+    former: Settings | None = None  # The settings that are replaced, if they belong to another cluster.
 
 
 class Wishes(msgspec.Struct, frozen=True, kw_only=True):
-    """How the command was called. `places`: key_file, state_dir, run_dir, where they are not as on the other node."""
+    """The options of `quorate join`."""
 
-    target: Path
+    target: Path  # The path of the quorate.toml to write.
     node: str = ""
+    # Overrides for key_file, state_dir and run_dir; otherwise they are as on the inviting node.
     places: Mapping[str, str]
     force: bool = False
 
 
 def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[str], bool], uname: str) -> JoinPlan:
-    """Judge an offered configuration, and plan what to write. Raises CommandFailed with what is against it."""
+    """Validate the offered configuration and plan what to write. Raises CommandFailed with the reason if it cannot be
+    used.
+    """
     try:
         source = Settings.parse(offered.text, "quorate.toml of the other node")
         node = wishes.node or _node_here(source, offered.invited, is_local, uname)
@@ -83,8 +87,10 @@ def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[
 
 
 def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
-    """Compare this machine's clock with the cluster's. Raises CommandFailed where the two clocks are so far apart that histories and
-    certificates make no sense."""
+    """Compare this machine's clock with the cluster's.
+
+    Raises CommandFailed if they differ so much that histories and certificates would make no sense.
+    """
     apart = abs(offered.wall_ms - wall_ms) if offered.wall_ms else 0
     if apart > CLOCK_MS_MAX:
         raise CommandFailed(
@@ -95,6 +101,7 @@ def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
 
 
 def _node_here(source: Settings, invited: tuple[str, ...], is_local: Callable[[str], bool], uname: str) -> str:
+    """Return the invited node that has an address of this machine. If there are several, the host name decides."""
     found = enrolment.nodes_here(source, invited, is_local)
     if len(found) == 1:
         return found[0]
@@ -117,7 +124,7 @@ def _former(target: Path) -> Settings | None:
 
 
 def _of_another(settings: Settings, target: Path, former: Settings | None, keys: tuple[str, ...]) -> Iterator[str]:
-    """What is there and does not belong to this cluster."""
+    """Yield a description of each existing file that does not belong to this cluster."""
     if former is not None and former.cluster != settings.cluster:
         yield f"{target} is of cluster {former.cluster}"
     elif former is None and os.path.lexists(target):
@@ -133,7 +140,10 @@ def _can_be_written(path: Path) -> bool:
 
 
 def write(plan: JoinPlan, key: str, target: Path) -> None:
-    """The key first, so that a configuration never stands without it. Raises OSError, and ValueError for what is no key."""
+    """Write the key and then the configuration, so that a configuration never exists without its key.
+
+    Raises OSError, and ValueError if `key` is malformed.
+    """
     for path, content, mode in (*files(plan.settings, key), (target, plan.text.encode(), 0o644)):
         if path.is_file() and path.read_bytes() != content:
             old = path.with_name(f"{path.name}.old")
@@ -143,7 +153,7 @@ def write(plan: JoinPlan, key: str, target: Path) -> None:
 
 
 class _Elsewhere(Exception):
-    """The code is good for other addresses than the one that this machine came from."""
+    """The code is valid only for addresses other than the one that this machine connected from."""
 
     def __init__(self, refusal: enrolment.Refusal) -> None:
         super().__init__(refusal.why)
@@ -153,7 +163,10 @@ class _Elsewhere(Exception):
 async def fetch(
     address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
 ) -> JoinPlan:
-    """What was written. Raises CommandFailed. A machine with several addresses may have to come from another one."""
+    """Fetch and write the files, and return the plan that was executed. Raises CommandFailed.
+
+    If the source address is refused, retry from another local address for which the code is valid.
+    """
     try:
         return await _visit(address, port, code, decide, target, "")
     except _Elsewhere as refused:
@@ -169,7 +182,7 @@ async def fetch(
 async def _visit(
     address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path, own: str
 ) -> JoinPlan:
-    """Connect to the inviting node, and fetch the files. `own`: the address to come from; "": as the kernel chooses."""
+    """Connect to the inviting node and fetch the files. If `source_address` is "", the kernel chooses it."""
     place = f"{address} port {port}"
     try:
         async with asyncio.timeout(SECONDS):
@@ -197,6 +210,7 @@ async def _visit(
 async def _converse(
     talk: Talk, place: str, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
 ) -> JoinPlan:
+    """Run the joining side of the protocol: authenticate, check the offer, receive the key and write the files."""
     try:
         await talk.join(code)
         await talk.send(enrolment.Proof())
@@ -233,12 +247,12 @@ async def _converse(
 
 
 def _refusal(why: str) -> enrolment.Refusal:
-    """A refusal with as much of the reason as the other side takes."""
+    """Build a refusal, with the reason truncated to a size that the inviting node accepts."""
     return enrolment.Refusal(why=why.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
 
 
 async def _tell(talk: Talk, message: enrolment.Message) -> None:
-    """What happened here is as it is, whether the other side still hears it or not."""
+    """Send a message and ignore a broken connection. The local result stands even if the peer does not learn of it."""
     with contextlib.suppress(TalkBroken):
         await talk.send(message)
 
@@ -321,8 +335,10 @@ def join(
 
 
 def _asked_for() -> str:
-    """Read the code from the terminal, which does not show it, or else the first line of standard input. Raises CommandFailed without
-    any."""
+    """Read the code from the terminal without echo, or else from the first line of standard input.
+
+    Raises CommandFailed if there is none.
+    """
     typed: str = (
         click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
     )

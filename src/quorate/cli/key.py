@@ -19,7 +19,7 @@ _FRAME_MAX = 1 << 20
 
 
 class _NoAnswer(Exception):
-    """One sentence."""
+    """The engine did not answer. The message is one sentence."""
 
 
 @click.command()
@@ -50,7 +50,9 @@ def key(what: str, config: str | None) -> int:
 
 
 def report(status: engine_control.KeyStatus) -> list[str]:
-    """The state of the keys in words, with what to do next."""
+    """Return the lines that describe the state of the keys, and the next step of a key rotation. An epoch is a key's
+    generation number.
+    """
     newest = status.accepts[0]
     lines = [f"this node sends with epoch {status.sends} and accepts {' and '.join(map(str, status.accepts))}"]
     for peer in status.peers:
@@ -81,7 +83,7 @@ def report(status: engine_control.KeyStatus) -> list[str]:
 
 
 def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-    """Ask the engine over its socket. Raises _NoAnswer."""
+    """Send a request to the engine's socket and return the answer. Raises _NoAnswer."""
     try:
         answer = exchange(path, engine_control.encode(request), longest=_FRAME_MAX, seconds=_ANSWER_SECONDS)
         if answer is not None:

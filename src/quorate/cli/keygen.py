@@ -1,4 +1,8 @@
-"""`quorate keygen`: the cluster's first key, and the steps of its change."""
+"""The command `quorate keygen`, which creates the cluster key and performs the steps of a key rotation.
+
+Each key has an epoch, a number that grows with every new key. During a rotation the key file holds both keys, the newer
+one first.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +65,7 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
 
 
 def _change_key(target: Path, finish: bool) -> int:
-    """Begin or finish a change of the key. A file with one key gets the next beside it; at the end the older goes."""
+    """Begin a key rotation by adding the next key to the file, or finish it by removing the older key."""
     try:
         found = read_keys(target)
     except authkey.AuthKeyError as error:
@@ -105,8 +109,11 @@ def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], done: str) -> int
 
 
 def _why_not_finish(target: Path, newest: int) -> str:
-    """Why the older key cannot go yet, or "". The file with both keys is what the other nodes still need while they do not have the newer;
-    nothing to say when this node does not run, or has another key file."""
+    """Return why the older key cannot be removed yet, or "" if it can.
+
+    Nodes that lack the newer key still need the file with both keys. Nothing is checked if this node is not running or
+    uses another key file.
+    """
     try:
         settings = read_settings(config_path(None))
     except SettingsError:
@@ -129,14 +136,17 @@ def _why_not_finish(target: Path, newest: int) -> str:
 
 
 def _is_corosync() -> bool:
-    """Whether this node's engine is Corosync. Raises SettingsError as `_key_path`."""
+    """Return whether this node's engine is Corosync. Raises SettingsError in the same case as `_key_path`."""
     place = config_path(None)
     return place.exists() and read_settings(place).engine == "corosync"
 
 
 def _key_path() -> Path:
-    """The path of this node's key file. Raises SettingsError for a configuration that is there and cannot be used: another file must not be
-    changed instead."""
+    """Return the path of this node's key file.
+
+    Raises SettingsError if quorate.toml exists but is unusable, because falling back to the default could change the
+    wrong file.
+    """
     place = config_path(None)
     return Path(read_settings(place).key_file) if place.exists() else Path("/etc/quorate/authkey")
 

@@ -18,7 +18,8 @@ from quorate.lab.plan import Plan
 from quorate.lab.stacks import StackError
 from quorate.lab.stacks.configuration import FLOATING, first_configuration, nvpairs
 
-# An administrator's configuration as a laboratory can run it: its power switch instead of real ones, stand-ins for services. Pure.
+# Pure functions that adapt an administrator's configuration for the lab: the emulated fence device replaces the real
+# ones, and dummy agents replace the services.
 
 
 FENCE_AGENT = "fence_laboratory"
@@ -26,7 +27,7 @@ _KEPT = ("pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "pcmk_delay_base"
 
 
 class RehearsalError(Exception):
-    """The configuration cannot be tried; one sentence."""
+    """The configuration cannot be run in the lab. The message is one sentence."""
 
 
 def configuration_of(tree: etree._Element) -> etree._Element:
@@ -39,7 +40,7 @@ def configuration_of(tree: etree._Element) -> etree._Element:
 
 
 def nodes_of(tree: etree._Element | None) -> tuple[str, ...]:
-    """The cluster nodes that it names."""
+    """Return the names of the cluster nodes in a configuration."""
     if tree is None:
         return ()
     return tuple(node.get("uname", "") for node in _members(configuration_of(tree)))
@@ -50,6 +51,9 @@ def _members(configuration: etree._Element) -> list[etree._Element]:
 
 
 def rehearsed(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> str:
+    """Return the configuration as XML for the lab, with the lab's node ids and fence agent and, unless `real_agents`,
+    dummy services.
+    """
     configuration = etree.fromstring(etree.tostring(configuration_of(tree)))
     for known in _members(configuration):
         if known.get("uname") not in nodes:
@@ -66,14 +70,17 @@ def rehearsed(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> 
 
 
 def _switch(primitive: etree._Element, nodes: Sequence[str]) -> None:
-    """What the cluster itself reads of a device stays; what its agent read means nothing to another one."""
+    """Make a fence device use the lab's agent. Parameters that the cluster reads are kept, and those of the original
+    agent are dropped.
+    """
     primitive.set("type", FENCE_AGENT)
     kept = {
         pair.get("name", ""): pair.get("value", "")
         for pair in primitive.findall("instance_attributes/nvpair")
         if pair.get("name") in _KEPT
     }
-    if "pcmk_host_map" in kept:  # plugs of the real switch; here a node's plug has its name
+    # It maps to plugs of the real device. In the lab, a plug is named after its node.
+    if "pcmk_host_map" in kept:
         hosts = [
             entry.partition(":")[0].strip()
             for entry in kept.pop("pcmk_host_map").replace(",", ";").split(";")
@@ -112,6 +119,7 @@ def _attributes(primitive: etree._Element, values: dict[str, str]) -> None:
 
 NAME_DEFAULT = "lab"
 T = TypeVar("T")
+# Options that several subcommands share.
 engines = click.option(
     "--engine",
     type=click.Choice(sorted(demonstration.STACKS, reverse=True)),
@@ -120,13 +128,14 @@ engines = click.option(
     help="The group layer: the built-in one, or Corosync if it is installed.",
 )
 named = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the laboratory.")
+# --name for commands that act on an existing lab.
 chosen = click.option(
     "--name", default=NAME_DEFAULT, help=f"The laboratory. Default: {NAME_DEFAULT}, else the only one that is up."
 )
 
 
 class _AsRoot(click.Command):
-    """A command that runs as root of the laboratory. Its help is for everybody."""
+    """A command that runs as root, in a user namespace if necessary. Showing its help needs no privileges."""
 
     def invoke(self, ctx: click.Context) -> object:
         fail_on_problem(own_root.enter(controls()))
@@ -141,8 +150,9 @@ class _Laboratories(click.Group):
 def lab() -> None:
     """Run test clusters on this machine, to try a configuration and to rehearse failures.
 
-    The nodes are namespaces. Each cluster (laboratory) has a name. It cannot reach other laboratories or the network of this machine. You
-    need not be root where this system lets users have namespaces."""
+    The nodes are namespaces. Each test cluster (laboratory) has a name. It cannot reach other test clusters or the
+    network of this machine. You need not be root if this system allows user namespaces.
+    """
 
 
 @lab.command()
@@ -162,11 +172,12 @@ def lab() -> None:
 )
 @engines
 def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine: str) -> None:
-    """Start a test cluster. With --cib it uses your own configuration, else it has only a fence device.
+    """Start a test cluster. With --cib it uses your own configuration, otherwise it has only a fence device.
 
-    The power switch of the laboratory replaces your fence devices. Stand-ins replace the services in the file of --cib: they only remember
-    whether they run. Services that you add later are real ones. The nodes can read the files of this machine, but cannot change them. Each
-    node has its own /etc, /var/lib, /var/log, /run and /tmp."""
+    An emulated fence device replaces your fence devices. Stand-ins replace the services in the file of --cib: they only
+    remember whether they run. Services that you add later are real ones. The nodes can read the files of this machine,
+    but cannot change them. Each node has its own /etc, /var/lib, /var/log, /run and /tmp.
+    """
     configuration = _done(lambda: etree.parse(str(cib)).getroot()) if cib else None
     names = tuple(nodes.split(",")) if nodes else nodes_of(configuration) or ("n1", "n2", "n3")
     stack = demonstration.STACKS[engine]()
@@ -216,7 +227,7 @@ def _say_what_next(name: str, plan: Plan) -> None:
 
 @lab.command("list")
 def list_() -> None:
-    """List the laboratories that run, and their nodes."""
+    """List the running test clusters and their nodes."""
     fail_on_problem(needs())
     up = left_up()
     for name in up:
@@ -241,7 +252,7 @@ def _state(state: dict[str, Any], plan: Plan) -> str:
 @click.argument("command", nargs=-1, type=click.UNPROCESSED)
 def enter(name: str, node: str, command: tuple[str, ...]) -> None:
     """Open a shell on NODE, or run COMMAND there."""
-    command = command[command[:1] == ("--",) :]  # as after `ssh` and `docker exec`
+    command = command[command[:1] == ("--",) :]  # Accept a leading `--`, as `ssh` and `docker exec` do.
     laboratory = _laboratory(name, node)
     argv = [
         *_done(lambda: laboratory.enter_command(node)),
@@ -255,6 +266,8 @@ def enter(name: str, node: str, command: tuple[str, ...]) -> None:
 
 
 def _on_nodes(name: str, help: str, told: str, act: Callable[[Laboratory, str], None]) -> None:
+    """Register a subcommand that applies `operation` to each given node and prints `message` for it."""
+
     @lab.command(name, help=help)
     @chosen
     @click.argument("nodes", metavar="NODE...", nargs=-1, required=True)
@@ -292,7 +305,7 @@ _on_nodes(
 @lab.command()
 @named
 def down(name: str) -> None:
-    """End a laboratory and delete everything that belongs to it."""
+    """Stop a test cluster and delete everything that belongs to it."""
     _laboratory(name).close()
     click.echo(f"The laboratory {name} is down.", err=True)
 
@@ -301,7 +314,7 @@ def _laboratory(name: str, *nodes: str) -> Laboratory:
     fail_on_problem(needs())
     up = left_up()
     if nodes and name == NAME_DEFAULT and len(up) == 1:
-        name = up[0]  # nothing else can be meant
+        name = up[0]  # It is the only one that can be meant.
     laboratory = _done(lambda: Laboratory.named(name))
     if unknown := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(
@@ -316,6 +329,7 @@ def fail_on_problem(problem: str | None) -> None:
 
 
 def _done(act: Callable[[], T]) -> T:
+    """Call `function`, and turn the errors that it is expected to raise into command-line errors."""
     try:
         return act()
     except (LaboratoryError, StackError, RehearsalError, etree.XMLSyntaxError, OSError) as error:

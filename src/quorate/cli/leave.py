@@ -1,7 +1,8 @@
-"""`quorate leave --forget`: this node leaves its cluster for good.
+"""`quorate leave --forget`: remove this node from its cluster permanently.
 
-Who has left can change nothing any more, so another node is asked to see it out: it empties and stops this one, and then takes it out of
-the settings. Its answer cannot come back; that this node has ended is all that is known here.
+A node that has left can no longer change the settings, so it asks another node to remove it. That node moves this
+node's resources away, stops it, and then deletes it from the settings. Its reply cannot reach a stopped node, so this
+command only knows that the local node has stopped.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.node_files import LEAVING_SECONDS, has_left, who_stays
 from quorate.tools.peer_requests import ask_peers
 
-_LEFT = ".left"
+_LEFT = ".left"  # appended to the names of quorate.toml and the key file after leaving
 
 
 @click.command()
@@ -65,7 +66,9 @@ def leave(cluster: ChangedCluster, wishes: Wishes, forget: bool) -> int:
 
 
 def _tell_cost(cluster: ChangedCluster, own: str, forced: bool) -> None:
-    """Warn of what the node's leaving costs. Raises CommandFailed where it is too much without --force."""
+    """Warn about the impact of this node leaving. Raises CommandFailed if it would affect services and --force is not
+    given.
+    """
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
     cost = cost_of_leaving(cib, status, cluster.settings, [own], int(time.time()))
@@ -79,8 +82,10 @@ def _tell_cost(cluster: ChangedCluster, own: str, forced: bool) -> None:
 
 
 def _be_seen_out(cluster: ChangedCluster, work: SeeOut, other: str) -> None:
-    """Ask another node to remove this one, and wait until nothing of the cluster runs here. Raises CommandFailed with what the other node
-    has against it."""
+    """Ask `peer` to remove this node, and wait until the cluster stack has stopped here.
+
+    Raises CommandFailed with the peer's objection, if it has one.
+    """
     try:
         outcome = ask_peers(environment_of(cluster.settings), work, (other,), seconds=LEAVING_SECONDS)
     except CommandFailed as failure:
@@ -93,6 +98,6 @@ def _be_seen_out(cluster: ChangedCluster, work: SeeOut, other: str) -> None:
             against = answer.problem
         if against:
             raise CommandFailed(Exit.ERROR, f"{other}: {against}")
-    # whatever else came means that the way back was cut: this node is leaving
+    # any other outcome means that the connection was cut because this node is leaving
     if who_stays((work.node,), lambda: () if has_left(cluster.settings) else (work.node,)):
         raise CommandFailed(Exit.TIMEOUT, f"{work.node} has not stopped yet; `crm_mon -1` shows what holds it")

@@ -76,7 +76,7 @@ def remove_link(cluster: ChangedCluster, wishes: Wishes, name: str) -> int:
 
 
 def _parted(words: Sequence[str]) -> tuple[dict[str, str], dict[str, str]]:
-    """Ends by node, and other keys."""
+    """Split NAME=VALUE arguments into the endpoints by node name and the link options."""
     pairs = pairs_of(words)
     return (
         {name: value for name, value in pairs.items() if name not in _KEYS},

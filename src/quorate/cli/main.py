@@ -1,4 +1,4 @@
-"""The command `quorate`: one entry for everything that administers the program itself.
+"""The `quorate` command, the single entry point for administering quorate itself.
 
 Each subcommand has a module in this package that is imported only when it is used, so that `quorate --help` and a wrong name cost
 nothing. Usage errors end with 64 as in Pacemaker's commands.
@@ -209,9 +209,8 @@ def quorate() -> None:
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
     words = sys.argv[1:] if arguments is None else arguments
-    carry_out(
-        quorate, arguments, keeps_umask="claim" in words[:1]
-    )  # it creates no file, and its command inherits the umask
+    # `quorate claim` keeps the umask: it creates no file, and the command that it runs inherits the umask.
+    carry_out(quorate, arguments, keeps_umask="claim" in words[:1])
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Man pages, and completion for bash, zsh and fish, made of the same tables that parse the commands' options.
+"""Generate man pages and completions for bash, zsh and fish from the same tables that parse the commands' options.
 
 `python -m quorate.cli.man_pages DIRECTORY` writes them below DIRECTORY as they are installed (`share/` in the checkout). What
 is not in a table is not in them: options of Pacemaker's commands (`options.Table`), levels and commands of the shell
@@ -35,20 +35,20 @@ ENVIRONMENT = (
 
 
 class Page(msgspec.Struct, frozen=True, kw_only=True):
-    """The reference page of a command. `words`: what may be typed first; behind each of them, what may follow (name -> sentence)."""
+    """The data for one command's man page and completions."""
 
     name: str
     summary: str
     usage: str
     options: tuple[CommandOption, ...]
-    words: dict[str, str]
-    behind: dict[str, dict[str, str]]
-    details: tuple[tuple[str, str], ...] = ()  # paragraphs: head, text
+    words: dict[str, str]  # first-level subcommands: name -> summary
+    behind: dict[str, dict[str, str]]  # second-level subcommands: first-level name -> name -> summary
+    details: tuple[tuple[str, str], ...] = ()  # paragraphs of the COMMANDS section, as (heading, text)
     notes: str = ""
 
 
 def pages() -> list[Page]:
-    """The pages of all commands, in order of names."""
+    """Return the pages of all commands, sorted by name."""
     return sorted([*(_page(name) for name in COMMANDS), _quorate()], key=lambda page: page.name)
 
 
@@ -142,7 +142,7 @@ def _quorate() -> Page:
 
 
 def _below(module: str, attribute: str) -> dict[str, str]:
-    """The subcommands of one that has some."""
+    """Return the subcommands of a click command as name -> short help. Empty if it is not a group."""
     command = getattr(importlib.import_module(module), attribute)
     return {name: each.get_short_help_str(200) for name, each in getattr(command, "commands", {}).items()}
 
@@ -185,7 +185,7 @@ def man(page: Page) -> str:
 
 
 def _spelled(option: CommandOption) -> list[str]:
-    """`-N NODE`, `--node=NODE`; today's spelling only."""
+    """Return the option as in `-N NODE` and `--node=NODE`, without legacy aliases."""
     shorts = [f"-{n}" + (f" {option.value}" if option.value else "") for n in option.names if len(n) == 1][:1]
     longs = [f"--{n}" + (f"={option.value}" if option.value else "") for n in option.names if len(n) > 1][:1]
     return [*shorts, *longs]
@@ -197,12 +197,12 @@ def _roff(text: str) -> str:
 
 
 def _flags(page: Page) -> list[str]:
-    """All spellings of today, without values."""
+    """Return the current spellings of all options, without values."""
     return [f"--{n}" if len(n) > 1 else f"-{n}" for option in page.options for n in _names(option)]
 
 
 def _names(option: CommandOption) -> list[str]:
-    """What can be typed in every shell: `-$` and `-?` cannot."""
+    """Return the option's names that can be typed in every shell, which excludes `-$` and `-?`."""
     return [name for name in option.names[:2] if name[0].isalnum()]
 
 
@@ -289,7 +289,7 @@ def fish(page: Page) -> str:
 
 
 def files() -> dict[str, str]:
-    """Path below `share` -> contents."""
+    """Return the contents of all generated files, by path relative to `share`."""
     found: dict[str, str] = {}
     for page in pages():
         found[f"man/man{SECTION}/{page.name}.{SECTION}"] = man(page)

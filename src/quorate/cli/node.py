@@ -1,4 +1,4 @@
-"""`quorate node`: the nodes of the cluster, and changing them while it runs."""
+"""`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def add(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str, vote
 
 
 def _unfenced(cluster: ChangedCluster, agreed: Agreed, name: str) -> Iterator[str]:
-    """The warning that no fence device knows the new node, with the command that mends it."""
+    """Yield a warning if no fence device covers the new node, with the commands that fix it."""
     cib = _cib(cluster)
     nodes = cib.section("nodes")
     assert nodes is not None
@@ -90,6 +90,7 @@ def _cib(cluster: ChangedCluster) -> Cib:
 
 
 def _welcome(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -> None:
+    """Wait for the new machine to fetch its files or, if `invite` is false, print how to invite it later."""
     if not invite:
         click.echo(f"Next: `quorate invite {name}` prints the line for the new machine.")
     else:
@@ -103,7 +104,7 @@ def _welcome(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -
 @_inviting
 @changing
 def replace(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str | None, invite: bool) -> int:
-    """Replace the machine of the node NAME by a new one with an empty disk."""
+    """Replace the machine of the node NAME with a new one that has an empty disk."""
     agreed = cluster.agreed
     _require(agreed, name)
     if name in cluster.here:
@@ -180,7 +181,11 @@ def rename(cluster: ChangedCluster, wishes: Wishes, former: str, name: str) -> i
 
 
 def _owners(agreed: Agreed, former: str, name: str) -> Iterator[str]:
-    """A lock service grants only to the names in its own file, and the renamed node asks it first when the other nodes are lost."""
+    """Yield a warning for each lock arbiter that knows the node by its old name.
+
+    A lock service grants the lock only to the names in its own file, and the renamed node first asks for it when the
+    other nodes are lost.
+    """
     for arbiter in agreed.arbiters:
         if arbiter.kind == "lock":
             yield f"arbiter {arbiter.name}: its service knows the node as {former}; add {name} to the `owners` of this client in its file"

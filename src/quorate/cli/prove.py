@@ -1,4 +1,7 @@
-"""`quorate prove [--config FILE] [--cib FILE] [-v | --json | --show CASE | --against OLD]`."""
+"""`quorate prove [--config FILE] [--cib FILE] [-v | --json | --show CASE | --against OLD]`.
+
+The command simulates faults on a cluster's configuration. The result is a `Proof`, with one verdict for each fault.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +28,15 @@ from quorate.model.harmless import one_line
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
-SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, as the doctor has them
+SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`
 
 
 def exit_code(inputs: Inputs, proof: Proof) -> int:
-    """One fault that ends badly, or would with the services elsewhere, is unsafe; two at once are a warning."""
+    """Return the exit code for a proof.
+
+    A single fault that ends badly, or would if the services ran on other nodes, is unsafe. A double fault that does is
+    only a warning.
+    """
     found = proof.verdicts
     if any(
         each.word is Word.UNSAFE or (each.count == 1 and (each.is_grave or each.worst.unfenced or each.worst.astray))
@@ -82,10 +89,11 @@ def command(
     picture: str | None,
     is_json: bool,
 ) -> int:
-    """Play every single fault on this cluster's configuration, in simulated time.
+    """Simulate every single fault on this cluster's configuration, in virtual time.
 
-    The command shows what each fault would do to the services, and how to avoid the worst. It changes nothing, and the cluster need not
-    run."""
+    The command shows what each fault would do to the services, and how to avoid the worst. It changes nothing, and the
+    cluster need not be running.
+    """
     if sum((case is not None, old is not None, is_json)) > 1:
         raise click.UsageError("--show, --against and --json exclude each other")
     try:
@@ -113,7 +121,7 @@ def command(
 
 
 def _draw(file: str | None, made: Callable[[], bytes]) -> None:
-    """Writes the picture, if a file is given. Raises NothingToProve if it cannot be written."""
+    """Write the picture, if a file is given. Raises NothingToProve if it cannot be written."""
     if file is None:
         return
     try:
@@ -141,7 +149,9 @@ def _nothing(sentences: Iterable[str]) -> int:
 
 
 def story(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
-    """The proof of this fault alone, the run that counts, and lines. Raises NothingToProve for a case that there is not."""
+    """Simulate one case, and return its proof, its worst run and the output lines. Raises NothingToProve for an unknown
+    case.
+    """
     proof = prove(
         inputs.settings,
         inputs.cib,
@@ -158,7 +168,7 @@ def story(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
 
 
 def _again(inputs: Inputs, each: Verdict) -> CaseRun:
-    """Plays the run of a verdict again, with its time line."""
+    """Simulate the worst run of a verdict again, this time recording its timeline."""
 
     def work() -> bytes:
         cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)

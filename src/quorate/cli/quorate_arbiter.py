@@ -1,5 +1,7 @@
-"""The command `quorate-arbiter`: run, check, init, token. Exit codes are Pacemaker's: 0 fine, 1 failed, 64 usage, 73 cannot create,
-78 configuration, 108 exists already."""
+"""The command `quorate-arbiter` of the lock service, with the subcommands run, check, init and token.
+
+The exit codes are Pacemaker's: 0 success, 1 failure, 64 usage, 73 cannot create, 78 configuration, 108 already exists.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +26,11 @@ from quorate.model.settings import Mistake, SettingsError
 from .wrapper import carry_out, read_or_end
 
 CERTIFICATE_DAYS = 30
-VALID_DAYS = 3650  # of the first certificate
+VALID_DAYS = 3650  # the validity of the certificate that `init` creates
 
 
 def load(path: Path) -> ArbiterConfig:
-    """Read the lock service's file. Raises `SettingsError`."""
+    """Read the lock service's configuration file. Raises `SettingsError`."""
     try:
         with open(path, "rb") as file:
             data = file.read(config.FILE_BYTES_MAX + 1)
@@ -44,7 +46,7 @@ def load(path: Path) -> ArbiterConfig:
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate-arbiter")
 def arbiter() -> None:
-    """The lock service of quorate clusters; it runs on a machine that is none of their nodes."""
+    """The lock service of quorate clusters; it runs on a machine outside the cluster."""
 
 
 _config = click.option(
@@ -62,7 +64,7 @@ _config = click.option(
 @arbiter.command()
 @_config
 def run(path: Path) -> int:
-    """Serve until told to stop."""
+    """Serve until stopped by a signal."""
     configuration = read_or_end(load, path)
     from quorate.arbiter_servers.lock_service import server
     from quorate.arbiter_servers.lock_service.store import StoreError
@@ -109,7 +111,7 @@ def _errors(configuration: ArbiterConfig) -> Iterator[str]:
         yield f"listen: {error}"
     if configuration.store == "etcd":
         try:
-            server.open_store(configuration).close()  # reads its files; nothing is asked yet
+            server.open_store(configuration).close()  # this only reads its files; no request is sent yet
         except (StoreError, tls.TlsError) as error:
             yield str(error)
     addresses = [("listen", configuration.listen.address)]
@@ -148,7 +150,7 @@ def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
             if path and os.stat(path).st_mode & 0o027:
                 yield f"{key or 'the file'}: {path} may be read or written by others; chmod 640 {path}"
         except OSError:
-            continue  # told as an error
+            continue  # already reported as an error
     if configuration.plain is not None:
         for client in configuration.plain.clients:
             count = client.network.num_addresses
@@ -173,8 +175,10 @@ def _is_here(host: str) -> bool:
     "certificate; may be repeated. Default: the host's name, and --address.",
 )
 def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str, ...]) -> int:
-    """Write a first configuration to PATH, with one client, and a certificate beside it unless there is one; make the empty store:
-    nothing has been granted before."""
+    """Write a first configuration with one client to PATH, create a certificate beside it unless one exists, and create
+    an empty store
+    that records that nothing has been granted before.
+    """
     if path.exists():
         click.echo(f"error: {path}: exists already; remove it first or give another name", err=True)
         return ExitCode.EXISTS
@@ -214,7 +218,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
 
 
 def _first_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
-    """One that signs itself, unless there is one already; what is to be done next."""
+    """Create a self-signed certificate unless one exists, and return a message that says what to do next."""
     if Path(listen.certificate).exists() or Path(listen.key).exists():
         return f"It uses {listen.certificate}, which was there; next: `quorate-arbiter check`."
     known = [socket.gethostname()] + ([] if listen.address in ("0.0.0.0", "::") else [listen.address])
@@ -230,13 +234,15 @@ def _first_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
 
 
 def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> None:
-    """Make a self-signed certificate and its key, and write them. `names`: host names and addresses by which clients reach the service.
-    Replaces nothing. Raises `OSError` and `ValueError`."""
+    """Create a self-signed certificate and its key. Existing files are never replaced.
+
+    `names` are the host names and addresses at which clients reach the service. Raises `OSError` and `ValueError`.
+    """
     from quorate.host.web.certificate import make  # the running service needs no X.509 library
 
     made = make(
         "quorate-arbiter", VALID_DAYS, clock.wall(), names=names, signs_others=True
-    )  # clients name it as the authority, too
+    )  # clients also use it as their certificate authority
     atomic_file.create(key, made.key.encode(), 0o600)
     atomic_file.create(certificate, made.certificate.encode(), 0o644)
 

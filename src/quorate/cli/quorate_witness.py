@@ -1,5 +1,7 @@
-"""The command `quorate-witness`: run, check, example, token, show. Exit codes are Pacemaker's: 0 fine, 1 failed, 64 usage,
-78 configuration."""
+"""The command `quorate-witness`, with the subcommands run, check, example, token and show.
+
+The exit codes are Pacemaker's: 0 success, 1 failure, 64 usage, 78 configuration.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ from .wrapper import carry_out, read_or_end
 
 
 def load(path: Path) -> WitnessConfig:
-    """Read the witness's file. Raises `SettingsError`."""
+    """Read the witness's configuration file. Raises `SettingsError`."""
     try:
         with open(path, "rb") as file:
             mode = os.fstat(file.fileno()).st_mode
@@ -44,7 +46,7 @@ def load(path: Path) -> WitnessConfig:
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate-witness")
 def witness() -> None:
-    """The third-party witness of quorate clusters: it grants to one side and holds the power switches."""
+    """The third-party witness of quorate clusters: it gives its grant to one partition and controls the fence devices."""
 
 
 _config = click.option(
@@ -62,7 +64,7 @@ _config = click.option(
 @witness.command()
 @_config
 def run(path: Path) -> int:
-    """Serve until told to stop."""
+    """Serve until stopped by a signal."""
     configuration = read_or_end(load, path)
     from quorate.arbiter_servers.lock_service.store import StoreError
     from quorate.arbiter_servers.witness import server
@@ -125,7 +127,7 @@ def _warnings(configuration: WitnessConfig) -> Iterator[str]:
 
 @witness.command()
 def example() -> int:
-    """Print a configuration to begin with."""
+    """Print an example configuration."""
     click.echo(config.EXAMPLE, nl=False)
     return 0
 
@@ -144,7 +146,7 @@ def token() -> int:
 @witness.command()
 @_config
 def show(path: Path) -> int:
-    """What was granted and cut, the newest last."""
+    """Show the grants and power cuts, the newest last."""
     from quorate.arbiter_servers.witness import record
 
     configuration = read_or_end(load, path)

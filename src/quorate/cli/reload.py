@@ -1,4 +1,4 @@
-"""`quorate reload`: the installed version takes this node over while its services run.
+"""The command `quorate reload`: switches this node to the installed version of quorate while its services keep running.
 
 The command tries the installed files, waits for a good moment (`good_moment`), and asks the supervisor, which does the work
 (`supervisor/succession`).
@@ -23,7 +23,7 @@ from quorate.model.reports import ExitCode
 from .wrapper import config_option
 
 _LOOK_SECONDS = 0.1
-_STEP_NS = 300 * SECOND  # none takes so long
+_STEP_NS = 300 * SECOND  # no step of a reload takes this long
 _OLD = (
     "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
     "once (docs/upgrade.md)"
@@ -31,7 +31,7 @@ _OLD = (
 
 
 class ReloadFailed(Exception):
-    """One sentence."""
+    """The reload failed, or its outcome is unknown. The message is one sentence."""
 
 
 @click.command()
@@ -86,14 +86,17 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
 
 
 def _outcome(node: str, before: str) -> str:
-    """The sentence that says which version runs after a reload. Between two builds of one version the number says nothing."""
+    """Return the message that says which version runs after a reload. Two builds may have the same version number."""
     return f"{node} runs version {__version__}" + (
         ", as before, from the build that is installed now" if before == __version__ else f" (before: {before})"
     )
 
 
 def _carry_out(run: Path, process: int) -> tuple[str, ...]:
-    """What was not done, and why. Raises ReloadFailed where nothing was, or where it is not known."""
+    """Ask the supervisor to reload, and wait for it to finish. Return the steps that were not done, with the reasons.
+
+    Raises ReloadFailed if nothing was done or the outcome is unknown.
+    """
     from quorate.supervisor import reloading
 
     request = os.urandom(8).hex()
@@ -126,7 +129,7 @@ def _lives(process: int) -> bool:
 
 
 def _holder(run: Path) -> int:
-    """The supervisor that runs there, of whatever version; 0: none."""
+    """Return the PID of the supervisor, of any version, that holds this run directory, or 0 if there is none."""
     try:
         holder = int((run / "supervisor.lock").read_text(errors="replace"))
     except (OSError, ValueError):

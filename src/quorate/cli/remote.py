@@ -17,8 +17,9 @@ from quorate.model.messages import remote
 @click.option("--run-dir", default=RUN_DIR, show_default=True, help="The directory for sockets.")
 @click.option("--log-file", default="", help="The log. Default: standard error.")
 def run(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
-    """Run services on this machine for a cluster of which it is no member.
+    """Run services on this machine for a cluster of which it is not a member.
 
-    The cluster connects by a resource `ocf:pacemaker:remote`, or by `remote-node` of a virtual machine. `quorate remote-key NAME`, on a
-    cluster node, makes the key file."""
+    The cluster connects through a resource `ocf:pacemaker:remote`, or through `remote-node` of a virtual machine.
+    `quorate remote-key NAME`, on a cluster node, creates the key file.
+    """
     return run_remote_node(key_file, address, port, run_dir, log_file)

@@ -1,4 +1,7 @@
-"""`quorate replay`: shows what each node knew at a moment."""
+"""`quorate replay`: replays the recorded inputs of each node's manager, and shows what the node knew at a given moment.
+
+A recording consists of segments, one per file.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +31,10 @@ from quorate.tools.client import ANSWER_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
 
-# What a node that is played knew at a moment, what it could do, and why: in words.
+# Format what a replayed node knew at a moment, what it was allowed to do, and why.
 
 
-SAID_NS = 10 * SECOND  # so far back the node's own words are shown
+SAID_NS = 10 * SECOND  # the node's log messages are shown this far back
 SAID_MAX = 20
 LOOKING = (
     "crm_mon",
@@ -65,7 +68,7 @@ _ABOUT = {"unsettled": "services may still run on", "unheard": "no answer yet fr
 
 
 class PlayedWire:
-    """Any command asks a manager that is played. Nothing changes: it stands at its moment."""
+    """A connection through which any command can query a replayed manager. It is read-only, and time stands still."""
 
     client = "quorate"
     user = "root"
@@ -95,7 +98,9 @@ class PlayedWire:
 
 
 def run_command(player: Player, words: Sequence[str]) -> tuple[int, str]:
-    """A command such as crm_mon, as if it had been typed on the node at that moment: its exit code, and what it said."""
+    """Run a command such as crm_mon as if it had been typed on the node at the replayed moment. Return its exit code
+    and output.
+    """
     if words[0] not in LOOKING or any(map(_acts, words)):
         raise CommandFailed(Exit.USAGE, f"{' '.join(words)!r} does not only look; these do: {', '.join(LOOKING)}")
     said = io.StringIO()
@@ -114,13 +119,13 @@ def run_command(player: Player, words: Sequence[str]) -> tuple[int, str]:
 
 
 def _acts(word: str) -> bool:
-    """An option, perhaps cut short, that runs agents on this machine or waits."""
+    """Return whether the argument is an option, possibly abbreviated, that runs agents on this machine or waits."""
     name = word[2:].partition("=")[0] if word.startswith("--") else ""
     return bool(name) and any(long.startswith(name) for long in pacemaker_commands.LONG_RUNNING)
 
 
 def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
-    """What the manager knew at this moment, in lines for people. `steps`: the last ones."""
+    """Yield lines that describe what the manager knew at this moment. `steps` are the most recent events."""
     wire = PlayedWire(player)
     reply = wire.ask(protocol.StatusQuery(serial=wire.next_serial(), cib=False), protocol.StatusReply)
     yield from overview.describe(reply).splitlines()
@@ -165,16 +170,16 @@ _STEPS_KEPT = 2_000
 
 
 def own_recording(environ: Mapping[str, str]) -> Path:
-    """The directory of this node's recordings."""
+    """Return the directory with this node's recordings."""
     try:
         settings = raw_settings(config_file(environ))
-    except (OSError, ValueError):  # a broken node is what one wants to look at
+    except (OSError, ValueError):  # the command must also work on a broken node
         settings = {}
     return Path(str(settings.get("state_dir") or STATE_DEFAULT)) / DIRECTORY
 
 
 def lines(path: Path, at: str | None, only: str | None, command: str | None) -> Iterator[str]:
-    """The whole output. Raises CommandFailed."""
+    """Yield the lines of the command's output. Raises CommandFailed."""
     found = find(path)
     if only is not None and only not in found.films:
         raise CommandFailed(
@@ -198,8 +203,10 @@ def lines(path: Path, at: str | None, only: str | None, command: str | None) -> 
 
 
 def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
-    """The moment to show, and the node by whose clock it counts. That is the first node that has recorded that time, for clocks may
-    differ."""
+    """Return the reference node and the moment to show, by that node's clock.
+
+    Clocks may differ, so the reference is the first node whose recording covers that time.
+    """
     last = {node: sources.ends_ns(films[-1]) for node, films in sorted(found.films.items())}
     latest = only or max(last, key=lambda node: last[node])
     if at is None:
@@ -216,7 +223,7 @@ def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[s
 def _films(
     found: FoundRecordings, reference: str, at_ns: int, only: str | None
 ) -> Iterator[tuple[str, Film | None, int]]:
-    """The file of each node that covers a moment, and that moment by the node's own clock."""
+    """Yield each node with its segment that covers a moment, and with that moment by the node's own clock."""
     first = sources.covering(found.films[reference], at_ns)
     known = sources.messages(first) if first is not None else {}
     for node, films in sorted(found.films.items()):
@@ -227,7 +234,7 @@ def _films(
 
 
 def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -> Generator[str, None, bool]:
-    """Yield the output for one node, and return whether its recording could be played."""
+    """Yield the output for one node, and return whether its recording could be replayed."""
     opening = film.opening
     if opening.release != __version__:
         yield f"== {opening.node}: recorded by release {opening.release}, played by {__version__}: what it would do may differ"

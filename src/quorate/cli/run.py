@@ -12,8 +12,9 @@ from .wrapper import config_option
 @click.command()
 @config_option
 def run(config: str | None) -> int:
-    """Run quorate on this node until it is told to stop.
+    """Run quorate on this node until it is stopped.
 
-    On SIGTERM, the node first moves its services to other nodes and then leaves the cluster. On a second SIGTERM, it ends at once and its
-    services continue to run. If a watchdog is armed, it then resets the node."""
+    On SIGTERM, the node first moves its services to other nodes and then leaves the cluster. On a second SIGTERM, it
+    exits at once and its services continue to run. If a watchdog is armed, it then resets the node.
+    """
     return run_node(config)

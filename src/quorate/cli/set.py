@@ -15,6 +15,7 @@ from quorate.tools.failure import Exit
 
 
 def pairs_of(words: Sequence[str]) -> dict[str, str]:
+    """Parse NAME=VALUE arguments into a dictionary, refusing malformed and repeated names."""
     found: dict[str, str] = {}
     for word in words:
         name, equals, value = word.partition("=")

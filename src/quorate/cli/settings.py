@@ -45,6 +45,7 @@ def diff(config: str | None) -> int:
 
 
 def _diff(config: str | None) -> int:
+    """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
     cluster = ChangedCluster(config)
     answers = cluster.answers(cluster.agreed)
     differ = False
@@ -94,7 +95,7 @@ def adopt(cluster: ChangedCluster, wishes: Wishes, node: str | None) -> int:
 @settings.command()
 @changing
 def discard(cluster: ChangedCluster, wishes: Wishes) -> int:
-    """Write the shared settings into quorate.toml on all nodes that run. The old file is kept as *.old."""
+    """Write the shared settings into quorate.toml on all online nodes. The old file is kept as *.old."""
     code = _diff(str(cluster.path))
     if code == Exit.OK:
         click.echo("Nothing to do: every file says what was agreed.")

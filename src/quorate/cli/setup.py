@@ -1,4 +1,6 @@
-"""`quorate setup`: after an installation by pip, pipx or uv, what the Debian package does by itself."""
+"""`quorate setup`: after an installation with pip, pipx or uv, does the system integration that the Debian package does
+by itself.
+"""
 
 from __future__ import annotations
 
@@ -28,18 +30,20 @@ from quorate.tools.installation.places import (
 )
 from quorate.tools.node_files import write_whole
 
-# Puts links and units in place, and takes them away. What is not quorate's own is never touched.
+# Installs and removes symbolic links and systemd units. Files that are not quorate's own are never touched.
 
 
 class SetupResult(msgspec.Struct):
-    """Places by what became of them; with `dry` in `SetupWork`: what would."""
+    """The paths that were handled, by outcome. In a dry run, the outcome that they would have."""
 
     changed: list[Path] = msgspec.field(default_factory=list)
-    kept: int = 0  # were as they should be
-    foreign: list[Path] = msgspec.field(default_factory=list)  # something else has this name
+    kept: int = 0  # the number of paths that were already correct
+    foreign: list[Path] = msgspec.field(default_factory=list)  # paths that are taken by another program's file
 
 
 class SetupWork(msgspec.Struct, frozen=True):
+    """Installs and removes links and units below `root`. With `dry`, it only reports what it would do."""
+
     root: Path = Path("/")
     dry: bool = False
 
@@ -51,7 +55,7 @@ class SetupWork(msgspec.Struct, frozen=True):
                 done.kept += 1
             elif os.path.lexists(at) and not (at.is_symlink() and not at.exists()):
                 done.foreign.append(link.place)
-            else:  # free, or a link to what is gone
+            else:  # the path is free, or is a dangling link
                 done.changed.append(link.place)
                 self._link(at, link.target)
         for unit in units:
@@ -78,6 +82,7 @@ class SetupWork(msgspec.Struct, frozen=True):
                 write_whole(at, unit.text, 0o644)
 
     def _packaged(self, unit: Unit) -> Path | None:
+        """Return the path of a packaged unit of the same name, if there is one."""
         places = (directory / unit.place.name for directory in UNITS_OF_PACKAGES)
         return next((place for place in places if inside(self.root, place).exists()), None)
 
@@ -95,7 +100,9 @@ class SetupWork(msgspec.Struct, frozen=True):
 
 
 def _leads_to(at: Path, target: Path) -> bool:
-    """Whether `at` is a link to `target`, by its own text: where it ends may be a link again."""
+    """Return whether `path` is a link whose text is `target`. The link is not resolved, because the target may be a
+    link too.
+    """
     return at.is_symlink() and os.readlink(at) == str(target)
 
 
@@ -171,7 +178,7 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
 
 
 def _is_read_only(root: Path, wanted: list[Symlink], remove: bool) -> bool:
-    """Whether there is something to do in /usr, and it cannot be done."""
+    """Return whether something in /usr must change although /usr is read-only."""
     usr = root.absolute() / "usr"
     if not usr.is_dir() or not os.statvfs(usr).f_flag & os.ST_RDONLY:
         return False
@@ -196,7 +203,7 @@ def _tell(done: SetupResult, installed: Path, dry_run: bool, remove: bool) -> No
 
 
 def _tell_foreign(done: SetupResult, installed: Path, root: Path) -> None:
-    """Tell of the files of others that stand in quorate's places, by the package that has them, where dpkg or rpm knows."""
+    """Report other programs' files that occupy quorate's paths, grouped by package if dpkg or rpm knows it."""
     owners: dict[str, list[str]] = {}
     for place, owner in _owners(done.foreign, root).items():
         owners.setdefault(owner, []).append(place.name)
@@ -218,14 +225,18 @@ def _owners(places: list[Path], root: Path) -> dict[Path, str]:
         ).stdout.splitlines():
             package, _, path = line.partition(": ")
             known[Path(path)] = f"the package {package.partition(':')[0]}"
-    elif places and any((root / each).is_dir() for each in RPM_DATABASES) and shutil.which("rpm"):  # it would make one
+    # without this check, rpm would create a database
+    elif places and any((root / each).is_dir() for each in RPM_DATABASES) and shutil.which("rpm"):
         known = _owners_by_rpm(places, root)
     return {place: known.get(place, "another program") for place in places}
 
 
 def _owners_by_rpm(places: list[Path], root: Path) -> dict[Path, str]:
-    """Ask rpm which packages have these files. It answers in one line for each file: the name, or a sentence. While rpm itself calls this,
-    its database may be locked."""
+    """Ask rpm which packages own these files.
+
+    It prints one line for each file: the package name, or a sentence. Its database may be locked if rpm itself has
+    called `quorate setup`.
+    """
     asked = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, places)]
     try:
         lines = subprocess.run(
@@ -239,7 +250,7 @@ def _owners_by_rpm(places: list[Path], root: Path) -> dict[Path, str]:
 
 
 def _running(services: Iterable[Unit], root: Path) -> str:
-    """One of the services that runs, or nothing."""
+    """Return the name of one of the services that is running, or ""."""
     if root != Path("/") or not os.path.isdir("/run/systemd/system"):
         return ""
     names = {unit.place.stem for unit in services} or set(OWN_COMMANDS)

@@ -1,4 +1,4 @@
-"""`quorate simulate`: the command around the simulator's campaigns."""
+"""`quorate simulate`: runs one of the simulator's campaigns, selected by an option."""
 
 from __future__ import annotations
 
@@ -20,9 +20,8 @@ STORE = "--store"
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def simulate(arguments: tuple[str, ...]) -> None:
     """Run simulated clusters with random faults, in virtual time. The same seed gives the same run."""
-    gc.set_threshold(
-        50_000, 20, 50
-    )  # a tenth of the time: a simulated cluster is many objects, and few of them are in cycles
+    # This saves a tenth of the run time: a simulated cluster has many objects, and few of them are in reference cycles.
+    gc.set_threshold(50_000, 20, 50)
     if DAILY in arguments:
         from quorate.analysis.shell import crm
         from quorate.simulation.campaigns.daily import campaign as daily

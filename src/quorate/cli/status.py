@@ -21,7 +21,7 @@ COLOURS = (
     rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),
     rule(r"^ +\d+  \S+ +(member, joining)  votes", YELLOW),
     rule(r"^ +\d+  \S+ +(member)  votes", GREEN),
-    rule(r"  (DOWN)$", ALARM),  # of `quorate links`
+    rule(r"  (DOWN)$", ALARM),  # in the output of `quorate links`
     rule(r"  (up)$", GREEN),
 )
 

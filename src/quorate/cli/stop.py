@@ -1,4 +1,4 @@
-"""`quorate stop`: the clean departure of this node, or of another, asked for through the manager's socket."""
+"""The command `quorate stop`: asks the local manager for a clean shutdown of this node or of another node."""
 
 from __future__ import annotations
 
@@ -67,13 +67,17 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
 
 
 def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:
-    """Whether nothing is lost when this node leaves, or somebody wants it all the same. Raises NotRunning."""
+    """Return whether to stop the node `leaving`: either no quorum or service would be lost, or the user confirms or
+    forces the stop.
+
+    Raises NotRunning.
+    """
     from quorate.core.doctor import cost_of_leaving
     from quorate.model.cib import Cib
 
     status = ask(path, protocol.StatusQuery(serial=1), timeout_s)
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
-        return True  # it ends, or has nothing to lose yet
+        return True  # the manager is exiting, or has nothing to lose yet
     cib = Cib.parse(status.cib)
     cost = cost_of_leaving(cib, status, chosen, [leaving], clock.wall())
     if cost.arbiters:
@@ -91,7 +95,9 @@ def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: boo
 
 
 def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
-    """Wait until another node is not up any more, as this one sees it; a manager that is started again is waited for."""
+    """Wait until another node has left the membership, as the local node sees it. Keep waiting if the local manager
+    restarts.
+    """
     until = clock.now() + timeout_s * SECOND
     while clock.now() < until:
         try:
@@ -107,7 +113,7 @@ def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
 
 
 def wait_until_left(run: Path, timeout_s: int) -> bool:
-    """Wait until no supervisor holds the run directory."""
+    """Wait until no supervisor holds the lock on the run directory. Return False on timeout."""
     until = clock.now() + timeout_s * SECOND
     while clock.now() < until:
         try:

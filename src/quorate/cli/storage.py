@@ -1,4 +1,8 @@
-"""`quorate storage`, with `create`, `status` and `give-back`. The commands that change a set are in `changing`."""
+"""The `quorate storage` command group, with its subcommands `create`, `status` and `give-back`.
+
+A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Each set has a home
+controller, where it normally runs. The commands that change an existing set are in `changing`.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +28,10 @@ from .storage_changes import HELP, from_here, told
 if TYPE_CHECKING:
     _Choice = click.Choice[str]
 else:
-    _Choice = click.Choice  # click 8.1 knows no kinds of choices
+    _Choice = click.Choice  # Choice is not generic in click 8.1
 
 
-# The storage sets in plain words, and as values for programs.
+# The status of the storage sets, as text and as JSON values.
 
 
 _CACHES = {
@@ -46,6 +50,7 @@ def status_lines(found: Sequence[SetState]) -> list[str]:
 
 
 def _of_set(state: SetState, width: int) -> list[str]:
+    """Return the status lines of one set. `width` is the width of the name column."""
     blanks = " " * (width + 2)
     about = [f"{volume}: {_paths(paths, volume in state.unsure)}" for volume, paths in state.paths.items()]
     about += [f"{share.name}: {_files(share, state)}" for share in state.each.shares]
@@ -67,6 +72,7 @@ def _files(share: Share, state: SetState) -> str:
 
 
 def _paths(paths: Sequence[Path], is_unsure: bool) -> str:
+    """Describe the controllers through which clients reach an iSCSI volume."""
     if is_unsure:
         return "not known whether clients reach it"
     if not paths:
@@ -89,6 +95,7 @@ def _values(path: Path) -> dict[str, object]:
 
 
 def status_values(found: Sequence[SetState]) -> dict[str, object]:
+    """Return the document that `quorate storage status --json` prints."""
     return {
         "sets": [
             {
@@ -120,7 +127,10 @@ def status_values(found: Sequence[SetState]) -> dict[str, object]:
 
 
 class _Exports(_Choice):
-    """DRBD is taken, as release 0.1.0 took it, and not offered: nobody has seen such a set move while somebody writes."""
+    """The type of `--export`. It still accepts `drbd`, as release 0.1.0 did, but does not offer it.
+
+    Moving a DRBD-exported set has never been tested while a client is writing.
+    """
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         return value if value == wanted.Export.DRBD.value else super().convert(value, param, ctx)
@@ -253,8 +263,9 @@ def status(as_json: bool) -> int:
 def give_back(name: str | None, everything: bool, dry_run: bool) -> int:
     """Move SET back to its home controller.
 
-    The command first checks the controller, its ports, the RAID and the write cache. If they are not ready, it refuses and says why.
-    During the move, clients wait for some seconds."""
+    The command first checks the controller, its ports, the RAID and the write cache. If they are not ready, it refuses
+    and says why. During the move, clients pause for a few seconds.
+    """
     if (name is None) == (not everything):
         raise CommandFailed(Exit.USAGE, "name one set, or all with --all; `quorate storage status` shows them")
     call = from_here()

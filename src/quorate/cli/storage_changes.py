@@ -1,5 +1,9 @@
-"""The commands that change a set: `quorate storage replace`, `spare`, `grow`, `extend`, `add-volume`, `remove-volume`, `clients`,
-`password`, `rename` and `delete`."""
+"""The commands that change an existing storage set (a RAID array on disks that two controllers share, with its
+volumes).
+
+They are `quorate storage replace`, `spare`, `grow`, `extend`, `add-volume`, `remove-volume`, `clients`, `password`,
+`rename` and `delete`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ from quorate.tools.storage.ending import bound_to, end
 from quorate.tools.storage.wanted import refused, volumes_of
 from quorate.tools.storage.works import Devices, carry_out, served_here, state_of
 
-# What the commands of `quorate storage` have in common: how they are called, and how they end.
+# Shared by all `quorate storage` commands: how they are invoked, and how they report failures.
 
 
 HELP = {"help_option_names": ["-h", "--help"]}
@@ -34,7 +38,9 @@ _P = ParamSpec("_P")
 
 
 def told(command: Callable[_P, int]) -> Callable[_P, int]:
-    """Make a command say whatever ends it on standard error, a line for each reason."""
+    """Decorate a command so that it prints a CommandFailed to stderr, one `error:` line per reason, and returns the
+    exit code.
+    """
 
     @functools.wraps(command)
     def run(*given: _P.args, **named: _P.kwargs) -> int:
@@ -66,6 +72,7 @@ def _backend(call: Invocation) -> Iterator[Backend]:
 
 
 def _served(call: Invocation, name: str) -> SetState:
+    """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     with _backend(call) as backend:
         return served_here(backend, name, call.now())
 
@@ -78,9 +85,10 @@ def _served(call: Invocation, name: str) -> SetState:
 @_YES
 @told
 def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
-    """Put NEW-DISK in the place of OLD-DISK.
+    """Replace OLD-DISK with NEW-DISK.
 
-    If OLD-DISK still works, it stays in use until its data is copied. Type this on the controller that serves SET."""
+    If OLD-DISK still works, it stays in use until its data is copied. Run this on the controller that serves SET.
+    """
     call = from_here()
     works, after = disks.replaced(_served(call, name), old, new, Devices(), call.environ)
     return carry_out(works, after, dry_run=dry_run, yes=yes)
@@ -108,9 +116,11 @@ def spare(name: str, new: str, dry_run: bool, yes: bool) -> int:
 def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     """Make SET larger by one or more disks.
 
-    The command ends when the data is spread over all disks. This can take days. Clients can work meanwhile.
+    The command returns when the data is spread over all disks. This can take days. Clients can work meanwhile.
 
-    If the command was cut off, or SET has moved, type it again without DISK on the controller that serves SET. It does what is left."""
+    If the command was interrupted, or SET has moved, run it again without DISK on the controller that serves SET. It
+    finishes the remaining steps.
+    """
     call = from_here()
     works, after = disks.grown(_served(call, name), new, Devices(), call.environ)
     return carry_out(
@@ -130,7 +140,7 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
 @_YES
 @told
 def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
-    """Give VOLUME the size SIZE, or +SIZE more than it has. Clients can work meanwhile."""
+    """Extend VOLUME to SIZE, or by +SIZE. Clients can work meanwhile."""
     call = from_here()
     works, after = volumes.extended(_served(call, name), volume, size, Devices())
     return carry_out(works, after, dry_run=dry_run, yes=yes)
@@ -143,9 +153,10 @@ def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
 @_YES
 @told
 def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
-    """Add a volume to SET, and export it by iSCSI or NFS as the other ones.
+    """Add a volume to SET, and export it by iSCSI or NFS like the existing ones.
 
-    With NFS, clients wait for some seconds. A volume that `remove-volume` has taken out comes back with its data."""
+    With NFS, clients pause for a few seconds. A volume that was removed with `remove-volume` comes back with its data.
+    """
     call = from_here()
     state, (new,) = _served(call, name), volumes_of([volume])
     works = volumes.added(state, new, Devices())
@@ -183,7 +194,7 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 @_YES
 @told
 def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
-    """Take VOLUME away from the clients. Its data stays on SET."""
+    """Stop exporting VOLUME to clients. Its data stays on SET."""
     call = from_here()
     with _backend(call) as backend:
         state = state_of(backend, name, call.now())
@@ -219,11 +230,12 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 @_YES
 @told
 def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, yes: bool) -> int:
-    """Let only these clients use the volumes of SET, or show who may.
+    """Allow only these clients to use the volumes of SET, or show which clients are allowed.
 
-    CLIENT is the iSCSI name of a machine (it is in /etc/iscsi/initiatorname.iscsi there). For an NFS set, it is one network, such as
-    10.0.1.0/24. Clients that stay on the list go on. With iSCSI, the others lose their connections at once. With NFS, all clients wait
-    for some seconds."""
+    CLIENT is the iSCSI name of a machine (see /etc/iscsi/initiatorname.iscsi on that machine). For an NFS set, it is
+    one network, such as 10.0.1.0/24. Clients that stay on the list keep working. With iSCSI, the others lose their
+    connections at once. With NFS, all clients pause for a few seconds.
+    """
     call = from_here()
     with _backend(call) as backend:
         state = state_of(backend, name, call.now())
@@ -243,8 +255,9 @@ def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, 
 def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool) -> int:
     """Let clients log in to the iSCSI volumes of SET as USER, with a password (CHAP).
 
-    The command asks for the password. If it cannot ask, it reads the password from standard input. Clients that are connected stay
-    connected. Let each of them log in anew soon: without the password, it cannot connect again."""
+    The command asks for the password. If it cannot ask, it reads the password from standard input. Clients that are
+    connected stay connected. Log each of them in again soon: without the password, a client cannot reconnect.
+    """
     if (not user) == (not nobody):
         raise refused("give the user's name, or --none for no password")
     call = from_here()
@@ -262,8 +275,9 @@ def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool
 def rename(name: str, new: str, dry_run: bool, yes: bool) -> int:
     """Give SET another name, such as md12. Its RAID, its volume group and its resources are renamed too.
 
-    The set stops and starts again, so clients wait for some seconds. They go on with the names and addresses that they know. Type this on
-    the controller that serves SET."""
+    The set stops and starts again, so clients pause for a few seconds. They continue with the names and addresses that
+    they know. Run this on the controller that serves SET.
+    """
     call = from_here()
     return renaming.rename(call, _served(call, name), new, Devices(), dry_run=dry_run, yes=yes)
 
@@ -274,9 +288,10 @@ def rename(name: str, new: str, dry_run: bool, yes: bool) -> int:
 @_YES
 @told
 def delete(name: str, dry_run: bool, yes: bool) -> int:
-    """Stop SET and take it out of the configuration. Its data stays on the disks.
+    """Stop SET and remove it from the configuration. Its data stays on the disks.
 
-    The set comes back if you create it with the same disks and volumes."""
+    The set comes back if you create it with the same disks and volumes.
+    """
     call = from_here()
     with _backend(call) as backend:
         state, root = state_of(backend, name, call.now()), backend.cib().root

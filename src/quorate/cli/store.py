@@ -1,4 +1,6 @@
-"""`quorate store`: how the store of two nodes is, a backup of its values, and what a person decides about it."""
+"""`quorate store`: status, backup, restore and recovery of the store, a key-value store that is replicated between two
+nodes.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,8 @@ from quorate.tools.store import backups, patroni
 from quorate.tools.store.client import StoreConnection, failure, sentence
 
 _HELP = {"help_option_names": ["-h", "--help"]}
-RELEASE_SECONDS = 15.0  # for the other node to go on alone
-ACCEPT_SECONDS = 15.0  # for the disk
+RELEASE_SECONDS = 15.0  # how long `leave` waits for the other node to continue alone
+ACCEPT_SECONDS = 15.0  # how long `accept-loss` waits for the decision to reach the disk
 
 
 @click.group(context_settings=_HELP)
@@ -61,7 +63,8 @@ def status(as_json: bool, for_patroni: bool) -> int:
 def backup(file: str) -> int:
     """Write the values of the store into FILE ("-": standard output), as JSON.
 
-    Keys with a lease are left out: they belong to programs that run."""
+    Keys with a lease are left out, because they belong to running programs.
+    """
     with StoreConnection(os.environ) as connection:
         data, count = backups.taken(connection, time.time())
     if file == "-":
@@ -77,9 +80,10 @@ def backup(file: str) -> int:
 @config_option
 @told
 def restore(file: Path, config: str | None) -> int:
-    """Give the store the values of FILE, which `quorate store backup` has written, on both nodes and all at once.
+    """Restore the values in FILE, written by `quorate store backup`, atomically on both nodes.
 
-    Other keys are deleted, but for those with a lease. What was there before is kept in a file."""
+    Other keys are deleted, except those with a lease. The previous values are saved in a file.
+    """
     values = backups.read(file)
     state = Path(read_settings(config_path(config)).state_dir)
     with StoreConnection(os.environ) as connection:
@@ -97,13 +101,15 @@ def restore(file: Path, config: str | None) -> int:
 def accept_loss(node: str) -> int:
     """Open the store with the values of this node, although NODE may have had newer ones.
 
-    Only if the disk of NODE is lost for good. Its old disk must never start alone afterwards: it does not know of this decision."""
+    Use this only if the disk of NODE is permanently lost. NODE must never start alone from its old disk afterwards,
+    because that disk has no record of this decision.
+    """
     with StoreConnection(os.environ) as connection:
         began = time.clock_gettime(time.CLOCK_BOOTTIME)
         former = connection.ask(requests.Accept(node))
         if not isinstance(former, requests.StoreState):
             raise failure(former)
-        while connection.looks().generation == former.generation:  # until the decision is on the disk
+        while connection.looks().generation == former.generation:  # wait until the decision is on the disk
             if time.clock_gettime(time.CLOCK_BOOTTIME) - began > ACCEPT_SECONDS:
                 click.echo("The decision is not on the disk of this node yet. See: quorate store status", err=True)
                 return Exit.TEMPFAIL
@@ -115,8 +121,9 @@ def accept_loss(node: str) -> int:
 @store.command(context_settings=_HELP)
 @told
 def leave() -> int:
-    """Take this node out of the store: the other one goes on alone. Do this before another node takes the place of this one in [store], and
-    before this node gets an older release of quorate."""
+    """Take this node out of the store, so that the other node continues alone. Do this before another node replaces
+    this one in [store], and before this node is downgraded to an older release of quorate.
+    """
     with StoreConnection(os.environ) as connection:
         began = time.clock_gettime(time.CLOCK_BOOTTIME)
         while True:
@@ -141,11 +148,11 @@ def leave() -> int:
 @config_option
 @told
 def forget(config: str | None) -> int:
-    """Put the store's files of this node aside, so that it begins with the values of the other one.
+    """Move the store's files on this node aside, so that it starts with the values of the other node.
 
-    Do this before the first start of a node whose disk or virtual machine comes from an older image: it cannot know what has happened
-    since.
-    quorate must be stopped on this node."""
+    Do this before the first start of a node whose disk or virtual machine was restored from an older image, because it
+    cannot know what has happened since. quorate must be stopped on this node.
+    """
     kept = _put_aside(read_settings(config_path(config)))
     click.echo(
         f"The store's files are in {kept} now. Delete them when the other node works"
@@ -155,14 +162,17 @@ def forget(config: str | None) -> int:
     return 0
 
 
-# Putting the store's files of a stopped node aside.
+# Moving the store's files aside on a stopped node.
 
 
 DIRECTORY = "store"
 
 
 def _put_aside(settings: Settings) -> str:
-    """Where they are now; "": there were none. Raises CommandFailed while quorate runs: its store would write on."""
+    """Rename the store's directory. Return its new path, or "" if it did not exist.
+
+    Raises CommandFailed while quorate is running, because the store would keep writing to the files.
+    """
     if not has_left(settings):
         raise CommandFailed(Exit.UNSAFE, "quorate runs on this node. First: quorate stop")
     place = Path(settings.state_dir) / DIRECTORY

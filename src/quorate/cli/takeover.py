@@ -14,7 +14,7 @@ from .wrapper import config_option
 
 
 def _word_and_node(context: click.Context, parameter: click.Parameter, given: tuple[str, str]) -> tuple[str, str]:
-    """Take the word and the node in either order: people say both."""
+    """Return (decision, node). Accept the two arguments in either order, because users type both."""
     word, node = given if given[0] in answers.WORDS else given[::-1]
     if word not in answers.WORDS:
         raise click.BadParameter(f"say {' or '.join(answers.WORDS)}, and the node: quorate takeover now {given[0]}")
@@ -26,10 +26,11 @@ def _word_and_node(context: click.Context, parameter: click.Parameter, given: tu
 @click.option("--force", is_flag=True, help="Start it even if something shows that the node is alive.")
 @config_option
 def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
-    """Start the takeover of the lost NODE now, or forbid it (no).
+    """Start the failover from the lost NODE now, or forbid it (no).
 
-    Use it while the takeover waits for a time or for a decision. The last decision counts, until NODE boots again. It does not replace
-    fencing or an arbiter: they must still allow the takeover."""
+    Use it while the failover waits for a delay or for a decision. The last decision counts, until NODE boots again. It
+    does not replace fencing or an arbiter: they must still allow the failover.
+    """
     word, node = said
     request = protocol.TakeoverAsked(
         serial=1,

@@ -27,7 +27,7 @@ DAYS_MAX = 3650
 
 @click.group()
 def token() -> None:
-    """Create, list and revoke the tokens of programs for the console."""
+    """Create, list and revoke the tokens with which programs access the console."""
 
 
 @token.command()
@@ -68,7 +68,7 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
     except CommandFailed as failure:
         if not _is_kept(made):
             raise
-        click.echo(failure.message, err=True)  # it is made, and nobody could use it without its text
+        click.echo(failure.message, err=True)  # the token exists, and would be useless if it were not printed
     click.echo(
         f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
     )
@@ -80,7 +80,7 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
 @token.command("list")
 @reporting_errors
 def list_() -> int:
-    """List the tokens: name, user, scope, and the day on which each ends."""
+    """List the tokens: name, user, scope, and the day on which each expires."""
     now = time.time()
     for each in _tokens():
         end = time.strftime("%Y-%m-%d", time.localtime(each.ends_at))

@@ -1,6 +1,7 @@
-"""`quorate update [--plan]`, and `quorate update status | resume | abandon`.
+"""`quorate update [--plan]` and `quorate update status | resume | abandon`: a rolling update of the nodes' packages.
 
-The command only plans, and looks on. The cluster carries the run, so it goes on when this program, its terminal or its machine is gone.
+The command only plans and watches. The cluster executes the run, so it continues if this program, its terminal or its
+machine goes away.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ def _window(context: click.Context, option: click.Parameter, text: str | None) -
 
 
 def _words(context: click.Context, option: click.Parameter, text: str | None) -> tuple[str, ...]:
-    """A program with its arguments. No shell reads it."""
+    """Split a program and its arguments. No shell interprets them."""
     if text is None:
         return ()
     try:
@@ -75,6 +76,8 @@ def _words(context: click.Context, option: click.Parameter, text: str | None) ->
 
 
 def _with_cluster(work: Callable[Concatenate[UpdatedCluster, _P], int]) -> Callable[_P, int]:
+    """Decorate a command so that it gets a cluster connection, and CommandFailed becomes a message and an exit code."""
+
     @functools.wraps(work)
     def run(*given: _P.args, **named: _P.kwargs) -> int:
         try:
@@ -167,8 +170,10 @@ def update(
 ) -> int:
     """Install updates and reboot, one node after the other.
 
-    The command shows its plan, and asks. Then each node is emptied, installs, reboots when needed, and is checked. The run stops at the
-    first doubt. It goes on when this command ends, or a node fails."""
+    The command shows its plan and asks for confirmation. Then each node in turn hands over its services, installs,
+    reboots if needed, and is checked. The run stops at the first sign of a problem. It continues if this command exits
+    or a node fails.
+    """
     if context.invoked_subcommand is not None:
         if any(context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE for name in context.params):
             raise click.UsageError(
@@ -235,7 +240,7 @@ def _updated(
 
 
 def _with_parts(options: Options, cib: Cib) -> Options:
-    """A group that may stop stands for its primitives. Raises CommandFailed for a name that does not exist."""
+    """Replace each group in `may_stop` with its primitives. Raises CommandFailed for an unknown name."""
     from quorate.analysis.drill.services import services
 
     named = services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
@@ -253,7 +258,9 @@ def _drop(cluster: UpdatedCluster, run: str) -> None:
 
 
 def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
-    """Wait for the nodes' surveys, then make the plan and show it. None: it is refused, and that was said."""
+    """Wait for the nodes' surveys, then make the plan and show it. Return None, after printing the reasons, if it is
+    refused.
+    """
     from quorate.analysis.update import text
     from quorate.analysis.update.plan import lacks, planned
 
@@ -308,7 +315,10 @@ def _left_running() -> int:
 
 
 def _followed(cluster: UpdatedCluster, id: str) -> int:
-    """Print each step of a run in a line, until the run is over or waits for a person. This node is out of the cluster for a time."""
+    """Print a line for each step of a run, until it ends or waits for an operator. Return the exit code.
+
+    The local node leaves the cluster during its own turn, so a lost connection is expected.
+    """
     from quorate.analysis.update import text
 
     last = ""
@@ -353,7 +363,7 @@ def _code_of(run: UpdateRun) -> int:
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 @_with_cluster
 def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
-    """Show the update that runs, or the last one."""
+    """Show the update that is running, or the last one."""
     from quorate.analysis.update import text
 
     if waits and is_json:
@@ -378,9 +388,10 @@ def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
 @click.option("--no-wait", is_flag=True, help="Return when the run goes on.")
 @_with_cluster
 def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
-    """Go on with an update that is held or has stopped.
+    """Continue an update that is held or has stopped.
 
-    A node about which there was a doubt looks for packages again, and goes through all steps again."""
+    A node that had a problem checks for packages again, and repeats all steps.
+    """
     run = cluster.updates().run
     cluster.wish("resume", run.id if run is not None else "")
     return _left_running() if no_wait or run is None else _followed(cluster, run.id)
@@ -389,7 +400,7 @@ def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
 @update.command(context_settings=_HELP)
 @_with_cluster
 def abandon(cluster: UpdatedCluster) -> int:
-    """End an update. All nodes take services again.
+    """End an update. All nodes accept services again.
 
     A node that installs at the moment completes that, and comes back. Nothing is taken back that was installed."""
     from quorate.analysis.update import text
@@ -414,7 +425,10 @@ def abandon(cluster: UpdatedCluster) -> int:
 @click.argument("node")
 @_with_cluster
 def look(cluster: UpdatedCluster, what: str, node: str) -> int:
-    """For the updater, which has no scheduler: can the cluster do without NODE, or could NODE start the services?"""
+    """Check whether the cluster can do without NODE (clear), or whether NODE could start the services (check).
+
+    This is for the updater, which has no scheduler.
+    """
     from quorate.analysis.update.plan import lacks
     from quorate.core.doctor.departure import against_leaving
     from quorate.tools.setup.check import faulty_arbiters
@@ -423,12 +437,12 @@ def look(cluster: UpdatedCluster, what: str, node: str) -> int:
     run = told.updates.run if told.updates is not None else None
     options = run.options if run is not None else _DEFAULTS
     is_member = any(each.name == node for each in told.nodes)
-    settings = cluster.settings() if is_member else None  # a remote node has no quorate.toml, and no courier
+    # a remote node has no quorate.toml and no peer RPC service
+    settings = cluster.settings() if is_member else None
     if what == "clear":
         silent = tuple(faulty_arbiters(settings)) if settings is not None else ()
-        catches_up = run is not None and any(
-            turn.ended_at for turn in run.turns
-        )  # a replica on the node before this one may
+        # A replica on the previously updated node may still be catching up.
+        catches_up = run is not None and any(turn.ended_at for turn in run.turns)
         end = clock.now() + (options.timeout_s // 2 * SECOND if catches_up else 0)
         while problem := in_words(
             against_leaving(cib, told, settings, node, int(time.time()), options.may_stop, silent)
@@ -443,7 +457,7 @@ def look(cluster: UpdatedCluster, what: str, node: str) -> int:
         unchecked: list[str] = []
         is_drilled = settings is not None and options.is_drilled
         problem = next(lacks(cluster.environ, told, cib, node, report=unchecked.append), "") if is_drilled else ""
-        if unchecked and not problem:  # the updater takes the last lines of a failure as its reason
+        if unchecked and not problem:  # the updater uses the last lines of a failure's output as the reason
             click.echo("\n".join(unchecked))
     if problem:
         raise CommandFailed(Exit.UNSAFE, problem)

@@ -1,6 +1,6 @@
-"""`quorate what-if`: plays an incident with another setting, and compares the outcomes.
+"""`quorate what-if`: re-enacts a recorded incident with another setting, and compares the outcomes.
 
-An outcome says who was fenced, which actions failed, and where the services run then.
+An outcome says which nodes were fenced, which actions failed, and where the services run afterwards.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ from .replay import own_recording
 
 
 class IncidentOutcome(msgspec.Struct, frozen=True):
-    """`fenced` in order. `failed`: (operation, primitive, node). `served`: primitive -> where it runs after it was away, "" for nowhere.
-    `away`: for how long, in ns, at least and at most; None: it has not come back."""
+    """The outcome of a real or simulated incident."""
 
-    fenced: tuple[str, ...]
-    failed: frozenset[tuple[str, str, str]]
-    served: dict[str, str]
+    fenced: tuple[str, ...]  # the fenced nodes, in order
+    failed: frozenset[tuple[str, str, str]]  # (operation, primitive, node) of each failed action
+    served: dict[str, str]  # primitive -> the node on which it runs after its outage; "" if none
+    # primitive -> its minimum and maximum outage in ns; None: it has not recovered
     away: dict[str, tuple[int, int] | None]
 
 
@@ -64,7 +64,7 @@ def outcome(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> Inc
 
 
 def differences(then: IncidentOutcome, now: IncidentOutcome) -> Iterator[str]:
-    """Between what happened and what the simulator shows, in words."""
+    """Describe the differences between the real outcome and the simulated one."""
     if then.fenced != now.fenced:
         yield f"{_names(then.fenced)} fenced, and in the simulator {_names(now.fenced)}"
     for operation, resource, node in sorted(then.failed ^ now.failed):
@@ -85,29 +85,36 @@ def _place(node: str | None) -> str:
 
 
 def told(found: IncidentOutcome) -> tuple[str, str]:
-    """What was not served, and who was fenced."""
+    """Return the texts for the outages and for the fenced nodes."""
     parts = [f"{name} {_time(length)}" for name, length in found.away.items()]
     return ", ".join(parts) or "nothing", ", then ".join(found.fenced) or "none"
 
 
 def _time(length: tuple[int, int] | None) -> str:
-    """A duration in whole seconds. A service may have ended some time before its monitor noticed it."""
+    """Format an outage in whole seconds. It can be a range, because a service may have died some time before its
+    monitor noticed.
+    """
     if length is None:
         return "until the end"
     least, most = (f"{ns / SECOND:.0f}" for ns in length)
     return f"{most} s" if least == most else f"{least} to {most} s"
 
 
-MORE_NS = SECOND  # that an action is taken to have needed at least, beyond the timeout that ended it
+MORE_NS = SECOND  # a timed-out action is assumed to have needed at least this much longer
 
 
 class Row(msgspec.Struct, frozen=True):
+    """A row of the result table: an option value, and the outcome with it."""
+
     value: str
     found: IncidentOutcome
 
 
 def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Iterator[str]:
-    """The whole output. `known`: how long agents have needed at other times. Raises CommandFailed."""
+    """Yield the lines of the command's output. Raises CommandFailed.
+
+    `past_durations` has the durations of agent actions at other times.
+    """
     found = find(path)
     teller, incident = about(found, at, None, None)
     film = covering(found.films[teller], incident.begins - 1)
@@ -149,7 +156,9 @@ def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Ite
 
 
 def _needs(what: Script, key: tuple[str, str, str], known: Durations) -> int:
-    """The least time that an action may have needed: as long as it has taken at another time, if that was longer than this time."""
+    """Return the shortest time that a timed-out action may have needed. That is its longest past duration, if that
+    exceeds its timeout.
+    """
     _, resource, operation = key
     before = known.get(durations.key(resource, operation), Took()).longest_ms * MILLISECOND
     return max(max(result.took for result in what.results[key]) + MORE_NS, before)
@@ -178,7 +187,9 @@ def _table(option: str, rows: list[Row]) -> Iterator[str]:
 def what_if(change: str, incident: str, recording: str | None) -> None:
     """Show what another setting would have changed in an incident.
 
-    OPTION is an option of the cluster (stonith-timeout=90s), of a resource (web.migration-threshold=1), or of an operation
-    (pgsql.stop.timeout=40s). The incident is first played with the old setting. If that does not give what happened, there is no answer."""
+    OPTION is an option of the cluster (stonith-timeout=90s), of a resource (web.migration-threshold=1), or of an
+    operation (pgsql.stop.timeout=40s). The incident is first simulated with the old setting. If that does not reproduce
+    what happened, there is no answer.
+    """
     path = own_recording(os.environ) if recording is None else Path(recording)
     say(lines(path, change, incident, stored.read_durations(path.parent) if recording is None else None))

@@ -1,4 +1,6 @@
-"""A command line of this project: what it shows is harmless, and it ends with Pacemaker's exit codes instead of click's own."""
+"""Common code for quorate's command-line programs: escapes control characters in their output, and uses Pacemaker's
+exit codes instead of click's.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,10 @@ config_option = click.option(
 
 
 class TextStream:
-    """A standard stream on which text is for people. Documents for programs go out as bytes, and stay as they are."""
+    """Wraps a standard stream and escapes the text written to it, which is meant for people.
+
+    Documents for programs are written as bytes and pass unchanged.
+    """
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
@@ -39,12 +44,16 @@ class TextStream:
 
 
 def carry_out(command: click.Command, arguments: Sequence[str] | None = None, *, keeps_umask: bool = False) -> NoReturn:
-    """Run `command` on `arguments` (default: this process's) and end the process; an integer that it returns is the exit code. Nobody but
-    the owner can write what it creates, whatever the umask, unless it `keeps_umask`."""
+    """Run `command` with `arguments` (by default those of this process) and exit. If it returns an integer, that is the
+    exit code.
+
+    Unless `keeps_umask` is set, the umask is tightened so that only the owner can write the files that the command
+    creates.
+    """
     if not keeps_umask:
         os.umask(os.umask(0o077) | 0o022)
     speak(sys.stdout, sys.stderr)
-    # None: it is closed
+    # A stream is None if it is closed.
     with redirect_stdout(sys.stdout and TextStream(sys.stdout)), redirect_stderr(sys.stderr and TextStream(sys.stderr)):
         _run(command, arguments)
 
@@ -67,8 +76,8 @@ def _run(command: click.Command, arguments: Sequence[str] | None) -> NoReturn:
 
 
 def read_or_end(load: Callable[[Path], _Settings], path: Path) -> _Settings:
-    """What `load` makes of a configuration file; its mistakes are told and end the process."""
-    from quorate.model.settings import SettingsError  # `quorate --help` needs none of it
+    """Load a configuration file with `load`. If the file has errors, print them and exit."""
+    from quorate.model.settings import SettingsError  # imported late, because `quorate --help` does not need it
 
     try:
         return load(path)

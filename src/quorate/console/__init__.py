@@ -1,1 +1,3 @@
-"""The console: pages for people, an API for programs, metrics for Prometheus. One process serves them, without root rights."""
+"""The web console: pages for users, an API for programs, and metrics for Prometheus. One process without root
+privileges serves them all.
+"""

@@ -1,4 +1,6 @@
-"""How pages, API and metrics reach the cluster. They know this interface, and not the manager's socket."""
+"""The interface through which the console's pages, API and metrics reach the cluster. They do not use the manager's
+socket directly.
+"""
 
 from __future__ import annotations
 
@@ -15,24 +17,32 @@ from quorate.tools.failure import CommandFailed
 from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
 Scope = Literal["read", "operate", "configure"]
-ANSWERS_BY_LINK = ("now", "no")  # that the link of an alert may give
+ANSWERS_BY_LINK = ("now", "no")  # The answers that may be given through the signed link in an alert.
 
 
 class Visitor(msgspec.Struct, frozen=True):
-    """Who asks. The access lists of the CIB decide what `user` may, with his `groups`; `scope` narrows it. `proof`: what he has sent, by
-    which the courier judges each request anew (`model/messages/visits`)."""
+    """The authenticated sender of a request.
+
+    The ACLs in the CIB decide what `user`, with `groups`, may do. `scope` narrows that further.
+    """
 
     user: str
     scope: Scope = "read"
-    incident: str = ""  # the only one that this visitor may see (the signed link of an alert)
+    # If set, the only incident that this principal may see (it came through the signed link in an alert).
+    incident: str = ""
     groups: tuple[str, ...] = ()
-    is_restricted: bool = True  # by access lists, if he is one whom they can restrict
+    is_restricted: bool = True  # Whether ACLs can restrict this user.
+    # The credential that the client sent. The peer RPC service checks it again for every request
+    # (`model/messages/visits`).
     proof: str = ""
 
 
 class Refused(Exception):
-    """A refused request: nothing was done. `status`: of HTTP. `rc`: Pacemaker's exit code. `said` is one sentence for the visitor. It has a
-    code where pages show it. `remedy`: what helps."""
+    """A request was refused, and nothing was done.
+
+    `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `message` is one sentence for the user; if
+    pages show it, it is a localized message with a code. `remedy` says what the user can do.
+    """
 
     def __init__(self, status: int, code: str, said: Said, *, remedy: Said = "", rc: int = 1) -> None:
         text = in_words(said)
@@ -46,15 +56,19 @@ class Refused(Exception):
 
 
 class Cluster(Protocol):
-    """What pages and API can ask of a cluster, and do to it. Each method may raise `Refused`: 403 what the visitor may not, 404 what does
-    not exist, 409 what cannot be done at present, 412 when the cluster has changed since `etag`, 503 when the manager does not answer."""
+    """The queries and actions that the pages and the API can use on a cluster.
+
+    Every method may raise `Refused`, with status 403 if the user lacks permission, 404 if the object does not exist,
+    409 if the request cannot be executed now, 412 if the cluster has changed since `etag`, and 503 if the manager does
+    not answer.
+    """
 
     async def status(self, who: Visitor) -> Status: ...
     async def why(self, who: Visitor, resource: str) -> Why: ...
     async def fencing(self, who: Visitor) -> tuple[Fencing, ...]: ...
     async def incident(self, who: Visitor, name: str) -> TimeLine: ...
     async def incidents(self) -> tuple[Incident, ...]:
-        """All, to find the one that an alert was about."""
+        """Return all incidents, so that the caller can find the one that an alert refers to."""
         ...
 
     async def configuration(self, who: Visitor) -> bytes: ...
@@ -69,20 +83,25 @@ class Cluster(Protocol):
 
     async def proofs(self, who: Visitor) -> tuple[Proof, ...]: ...
     async def prove(self, who: Visitor, change: str = "") -> Proof:
-        """Begin it: of a staged change, or of the present configuration."""
+        """Start a proof (a simulation of every single fault) for a staged change, or for the current configuration."""
         ...
 
     def events(self, who: Visitor) -> AsyncIterator[str]:
-        """The new etag after each change. At once the present one, so that no change is missed. "" while the manager does not answer."""
+        """Yield the current ETag at once, so that no change is missed, and then the new one after each change.
+
+        The ETag is "" while the manager does not answer.
+        """
         ...
 
     async def reply(self) -> StatusReply:
-        """The manager's own reply with the CIB without secrets, for the metrics. It is at most a quarter of a second old."""
+        """Return the manager's raw status reply for the metrics. Its CIB has no secrets, and it is at most a quarter of
+        a second old.
+        """
         ...
 
 
 class CommandRefused(CommandFailed):
-    """A command that ends early, with the sentence for those who tell it in another language."""
+    """A command failure that keeps its localized message, so that it can be shown in the user's language."""
 
     def __init__(self, code: int, why: Said) -> None:
         super().__init__(code, in_words(why))

@@ -1,4 +1,7 @@
-"""The live cluster: what pages, API and metrics ask, answered by the manager of this node. How is in `live`, `reading` and `actions`."""
+"""The implementation of the console's `Cluster` interface that talks to this node's manager.
+
+The work itself is done in the packages `live`, `reading` and `actions`.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +30,16 @@ from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status
 
 
 class LiveCluster:
-    """The running cluster, as pages and API see it. `socket`: the courier's, which hands on what a visitor may ask the manager. `consoles`:
-    the address of each node's own console. `settings`: of this node, for what the doctor says of a change. `store`: for staged changes;
-    None: they end with this process."""
+    """The running cluster, as the pages and the API see it.
+
+    `socket` belongs to the peer RPC service, which forwards the requests that a user may make to the manager.
+
+    `consoles` has the URL of each node's console.
+
+    `settings` are this node's, and are used to run the doctor's checks on a change.
+
+    `store` persists staged changes. Without it they are lost when the process exits.
+    """
 
     def __init__(
         self,
@@ -80,7 +90,7 @@ class LiveCluster:
         return (await self._viewer.read_all("status", lambda seen: reading.status(seen, self._consoles))).incidents
 
     async def configuration(self, who: Visitor) -> bytes:
-        """The CIB as the visitor may see it, without the values of secrets."""
+        """Return the CIB as the user may see it, with secrets masked."""
         return await self._viewer.read(who, "configuration", lambda seen: Masks().xml(seen.reply.cib or b""))
 
     async def effects(self, who: Visitor, act: Act) -> Effects:
@@ -114,7 +124,7 @@ class LiveCluster:
     async def events(self, who: Visitor) -> AsyncIterator[str]:
         last: str | None = None
         while True:
-            turn = self._turn  # what changes from here on wakes us again
+            turn = self._turn  # Any change from here on wakes the loop again.
             try:
                 await self._viewer.shown(who, self._turned_at)
                 etag = (await self.status(who)).etag
@@ -132,7 +142,7 @@ class LiveCluster:
 
 
 def _by_link(found: TimeLine) -> TimeLine:
-    """The time line with only the answers that the link of an alert may give."""
+    """Return the timeline with only those answers that may be given through the signed link in an alert."""
     questions = (
         msgspec.structs.replace(
             each, choices=tuple(choice for choice in each.choices if choice.word in ANSWERS_BY_LINK)

@@ -1,5 +1,7 @@
-"""The console's process, with all that it would load later. The supervisor loads this module before it forks the console. So they share its
-memory pages."""
+"""Imports the console's process along with everything that it would otherwise load lazily.
+
+The supervisor imports this module before it forks the console, so that the two share these memory pages.
+"""
 
 from __future__ import annotations
 
@@ -10,15 +12,16 @@ import ssl
 from . import process as process
 from .pages import files, language
 
-_LOADED_LATE = ("_strptime", "anyio._backends._asyncio", "uvicorn.lifespan.off")  # by the libraries, at the first need
+# Libraries import these on first use.
+_LOADED_LATE = ("_strptime", "anyio._backends._asyncio", "uvicorn.lifespan.off")
 
 
 def _load() -> None:
     files.load()
     language.load()
-    ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)  # OpenSSL makes large tables for the first one
+    ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)  # OpenSSL builds large tables for the first context.
     for module in _LOADED_LATE:
-        with contextlib.suppress(ImportError):  # another release of the library has no such module
+        with contextlib.suppress(ImportError):  # Other releases of the library may not have this module.
             importlib.import_module(module)
 
 

@@ -1,8 +1,9 @@
-"""The console's process: gives up the rights of root, then serves pages, API and metrics to those whom the door lets in.
+"""The console's process. It drops root privileges, then serves the pages, the API and the metrics to authenticated
+users.
 
-The supervisor forks it where `[console]` of quorate.toml says so, and gives it the listening sockets, which outlive it. No other process
-waits for it. Its certificate comes from the courier (`peer_requests/console`), and it waits for that. The courier also says who its
-visitors are.
+The supervisor forks it if `[console]` in quorate.toml enables it, and passes it the listening sockets, which outlive
+it. No other process depends on it. It waits for its TLS certificate from the peer RPC service
+(`peer_requests/console`), which also authenticates its users.
 """
 
 from __future__ import annotations
@@ -59,15 +60,17 @@ from .web.page import refusal
 
 CONNECTIONS_MAX = 512
 CONNECTIONS_OF_ONE_MAX = 64
-STAGED = "console-staged"  # in the state directory
+STAGED = "console-staged"  # In the state directory.
 RETRY_SECONDS = 1.0
 HANG_SECONDS = 60
-PATIENCE_NS = 15 * SECOND  # before it is told what it waits for
+PATIENCE_NS = 15 * SECOND  # How long to retry silently before logging what the console is waiting for.
 
 T = TypeVar("T")
 
 
 class Console:
+    """The console's web servers: one for the pages and the API, and one for the metrics."""
+
     def __init__(self, chosen: Settings, where: places.Places, log: Log) -> None:
         self._chosen = chosen
         self._where = where
@@ -82,7 +85,7 @@ class Console:
         self._log.write("error", "internal-error", {"at": f"the console: {text}"})
 
     def application(self, routes: list[BaseRoute]) -> Guard:
-        """The guarded application. `routes` are those behind the door."""
+        """Return the application, wrapped in the guard. `routes` are those that require a login."""
         own = listed_routes(
             access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._where.console / AUTHORITY_FILE)
         )
@@ -101,7 +104,9 @@ class Console:
     async def serve(
         self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, logs: LogForOthers
     ) -> None:
-        """Serve pages and metrics until cancelled. `sockets`: those of `PAGES` and `METRICS` that are bound."""
+        """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `PAGES` and
+        `METRICS`.
+        """
         asyncio.get_running_loop().add_reader(logs.fileno(), logs.take, self._log)
         await asyncio.gather(
             self._serve_pages(sockets.get(PAGES), pages), self._serve_metrics(sockets.get(METRICS), metrics), live()
@@ -125,13 +130,13 @@ class Console:
             await web.make_server(metrics).serve([web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_OF_ONE_MAX)])
 
     async def _tried(self, act: Callable[[], T]) -> T:
-        """Call `act` until it works. Why it does not is told once."""
+        """Call `attempt` until it succeeds. After a grace period, log the reason for the failure once."""
         began = clock.now()
         while True:
             try:
                 return act()
             except (OSError, tls.TlsError) as error:
-                if clock.now() - began > PATIENCE_NS:  # the courier is being started
+                if clock.now() - began > PATIENCE_NS:  # Until then, the peer RPC service may still be starting.
                     self._complain(str(error))
             await asyncio.sleep(RETRY_SECONDS)
 
@@ -142,13 +147,13 @@ class Console:
 
     @property
     def base(self) -> str:
-        """The beginning of links."""
+        """The base URL for links to this console."""
         assert self._chosen.console.listen is not None
         return address_of(self._chosen, self.names[0])
 
 
 def _neighbours(chosen: Settings) -> dict[str, str]:
-    """The consoles of the other nodes, where they listen as this one does."""
+    """Return the URLs of the other nodes' consoles, assuming that they listen as this one does."""
     table = chosen.console
     if table.listen is None or not ipaddress.ip_address(table.listen[0]).is_unspecified:
         return {}
@@ -157,7 +162,7 @@ def _neighbours(chosen: Settings) -> dict[str, str]:
 
 
 async def live() -> None:
-    """A console that hangs is ended by the kernel, and started again by the supervisor."""
+    """Keep resetting an alarm. If the console hangs, SIGALRM kills it and the supervisor restarts it."""
     while True:
         signal.alarm(HANG_SECONDS)
         await asyncio.sleep(HANG_SECONDS / 6)
@@ -181,7 +186,7 @@ async def _no_such_page(request: Request, error: Exception) -> Response:
 
 
 async def _warm_up(pages: Guard) -> None:
-    """What is loaded late is loaded now: the user who is left may not be able to read where it lies."""
+    """Trigger all lazy imports now, because the unprivileged user may be unable to read the files later."""
 
     async def receive() -> Message:
         return {"type": "http.request", "body": b"", "more_body": False}
@@ -208,8 +213,8 @@ async def _warm_up(pages: Guard) -> None:
 
 
 def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
-    """The supervisor's child. Ends with its parent, or by a signal."""
-    gc.freeze()  # what was loaded stays: looking through it would only make copies of pages that are shared
+    """Run the console in a child of the supervisor. It exits when its parent does, or on a signal."""
+    gc.freeze()  # What is loaded stays anyway. Scanning it would only cause shared pages to be copied.
     gc.enable()
     unprivileged.let_go(logs.fileno(), *(each.fileno() for each in sockets.values()))
     where = places.places(chosen)
@@ -224,7 +229,7 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
         unprivileged.give_up(USER, where.console)
     except OSError as error:
         log.write("error", "cannot-start", {"error": f"the console: the rights of root cannot be given up: {error}"})
-        while True:  # until its settings change: another start would say the same
+        while True:  # Wait until the settings change. A restart would fail in the same way.
             signal.pause()
     needs = [Need("run", str(where.run)), Need("run", str(where.console)), Need("read", str(places.config_path(None)))]
     unprivileged.confine("console", [*needs, Need("state", str(where.state), store.file)], log)
@@ -241,7 +246,10 @@ def parts(
     store: StagedStore | None = None,
     workers: Workers | None = None,
 ) -> tuple[list[BaseRoute], list[BaseRoute]]:
-    """The routes behind the door, and those for Prometheus. `consoles`: of the other nodes. `store`: for staged changes."""
+    """Return the routes that require a login, and the routes for Prometheus.
+
+    `consoles` has the URLs of the other nodes' consoles. `store` persists staged changes.
+    """
     cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, store=store, workers=workers)
     measured = metrics(cluster, chosen)
     on_duty = alert_links.routes(entry, cluster, where.console_socket)
@@ -252,7 +260,7 @@ def parts(
 
 
 def _for_root(route: BaseRoute) -> BaseRoute:
-    """Metrics tell of the whole cluster, whatever the access lists say."""
+    """Restrict a metrics route to root and hacluster, because metrics show the whole cluster regardless of ACLs."""
     assert isinstance(route, Route)
     answer = route.endpoint
 

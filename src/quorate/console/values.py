@@ -1,6 +1,7 @@
-"""What the console tells: one set of values, which the API sends as JSON and the pages show.
+"""The console's data model. The API sends these values as JSON, and the pages display them.
 
-Within `/api/v1` fields are only added, never renamed, removed or given another meaning.
+Within `/api/v1`, fields are only added. They are never renamed, removed or given another meaning. The class docstrings
+appear in the OpenAPI description.
 """
 
 from __future__ import annotations
@@ -15,44 +16,50 @@ Level = Literal["ok", "notice", "warning", "error"]
 
 
 class Text(msgspec.Struct, frozen=True, kw_only=True):
-    """A sentence for people. `text` is in English. `said` has the code and the fields of the sentence, if there are any. Pages in
-    other languages are made from them."""
+    """A message for a human reader.
+
+    `text` is in English. `said` is the localized message (a code and fields), if there is one. Pages in other languages
+    are built from it.
+    """
 
     text: str
     level: Level = "notice"
     code: str = ""
     said: Said | None = None
-    command: str = ""  # the one that helps, if there is one
+    command: str = ""  # The command that helps, if there is one.
 
 
 class Node(msgspec.Struct, frozen=True, kw_only=True):
-    """`state` is `absent` when nobody knows whether the node still runs. `off` means fenced, or that it left cleanly. Remote nodes
-    and guest nodes run services, but are not members: their `id` and `votes` are 0."""
+    """A node.
+
+    `state` is `absent` if it is unknown whether the node is still running, and `off` if it was fenced or left cleanly.
+    Remote and guest nodes run services but are not cluster members, so their `id` and `votes` are 0.
+    """
 
     name: str
     id: int
     state: Literal["online", "joining", "absent", "fencing", "off"]
-    since: int | None = None  # wall seconds
+    since: int | None = None  # Wall-clock seconds.
     is_dc: bool = False
-    is_here: bool = False  # it is the node that answers
+    is_here: bool = False  # It is the node that serves this request.
     is_standby: bool = False
     is_maintenance: bool = False
     votes: int = 1
     health: Literal["green", "yellow", "red"] = "green"
     attributes: dict[str, str] = {}
-    console: str = ""  # the address of its own console
+    console: str = ""  # The URL of its console.
     kind: Literal["cluster", "remote", "guest"] = "cluster"
-    memory_mib: int = 0  # 0: nobody has measured it
-    memory_needed_mib: int = 0  # what cannot be freed without swapping
-    services_memory_mib: dict[str, int] = {}  # of these, what each service needs
-    store_keys: int = 0  # that its programs have won in the store of two nodes, as a primary does
-    has_claims: bool = False  # by `quorate claim`
-    promise: Text | None = None  # its promise to self-fence; None in a cluster without watchdog and arbiter
-    self_fence_ms: int = 0  # it is reset if it is cut off for so long; 0: it promises nothing
+    memory_mib: int = 0  # 0 if it has not been measured.
+    memory_needed_mib: int = 0  # Memory that cannot be freed without swapping.
+    services_memory_mib: dict[str, int] = {}  # Each service's share of that.
+    store_keys: int = 0  # Keys that its programs have won in the two-node store, as a primary does.
+    has_claims: bool = False  # It holds claims made with `quorate claim`.
+    promise: Text | None = None  # Its promise to self-fence. None in a cluster without watchdog and arbiter.
+    self_fence_ms: int = 0  # It resets itself after being cut off for this long. 0 if it makes no such promise.
 
 
 class Link(msgspec.Struct, frozen=True, kw_only=True):
-    """A heartbeat path from the node that answers to `peer`."""
+    """A heartbeat link from the node that serves the request to `peer`."""
 
     node: str
     peer: str
@@ -63,16 +70,24 @@ class Link(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
+    """An arbiter: a tie-breaker that decides which partition may continue."""
+
     name: str
     kind: str
     state: Literal["granted", "free", "refused", "silent", "unknown"]
     text: str = ""
-    said: Said | None = None  # the text with its code, where it has one
+    said: Said | None = None  # `text` as a localized message, if there is one.
 
 
 class Failure(msgspec.Struct, frozen=True, kw_only=True):
-    """`reason`: what the operation answered, or what became of it. `said`: what the agent wrote, or why it did not. `said_reason`, `told`:
-    these two as sentences with their codes, where they have any."""
+    """A failed operation.
+
+    `reason` is the operation's result or execution status, and `said_reason` is the same as a localized message.
+
+    `said` is the agent's exit reason, or why the agent gave none, and `told` is the same as a localized message.
+
+    The localized messages are present only where they exist.
+    """
 
     resource: str
     node: str
@@ -87,14 +102,18 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
-    """Where an instance of a resource is. `role` has Pacemaker's words: Started, Promoted, Unpromoted, Starting, ..."""
+    """The location of a resource instance. `role` uses Pacemaker's terms: Started, Promoted, Unpromoted, Starting and
+    so on.
+    """
 
     node: str
     role: str
 
 
 class Resource(msgspec.Struct, frozen=True, kw_only=True):
-    """`state` is that of the whole resource: a clone is `partly` running if some of its instances should run and do not."""
+    """A resource. `state` applies to it as a whole: a clone is `partly` running if some instances that should run do
+    not.
+    """
 
     id: str
     kind: Literal["primitive", "group", "clone", "bundle"]
@@ -105,29 +124,31 @@ class Resource(msgspec.Struct, frozen=True, kw_only=True):
     places: tuple[Place, ...] = ()
     children: tuple[Resource, ...] = ()
     failures: tuple[Failure, ...] = ()
-    text: Text | None = None  # why it is not as it should be, in one sentence
+    text: Text | None = None  # Why it is not in its desired state, in one sentence.
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True):
-    """One answer to a question."""
+    """A possible answer to a question."""
 
     word: str
     text: Text
-    confirm: str = ""  # what a person has to type for it: the node's name
+    confirm: str = ""  # The text that the operator must type to confirm: the node's name.
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that only a person can decide, such as the takeover of a lost node without fencing."""
+    """A decision that only an operator can make, such as whether to fail over from a lost node without fencing it."""
 
     id: str
     text: Text
     node: str = ""
-    until: int | None = None  # wall seconds
+    until: int | None = None  # Wall-clock seconds.
     choices: tuple[Choice, ...] = ()
 
 
 class Fencing(msgspec.Struct, frozen=True, kw_only=True):
-    """`said_cause`, `said_reason`: the cause and the reason as sentences with their codes, where they have any."""
+    """An entry in the fencing history. `said_cause` and `said_reason` are `cause` and `reason` as localized messages,
+    where those exist.
+    """
 
     id: str
     target: str
@@ -145,12 +166,14 @@ class Fencing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Incident(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that went wrong, with all that followed from it. `id` stays the same as long as the cluster remembers it."""
+    """A failure and everything that followed from it. `id` stays the same for as long as the cluster remembers the
+    incident.
+    """
 
     id: str
     text: Text
     began_at: int
-    ended_at: int | None = None  # None: it is not over
+    ended_at: int | None = None  # None while it is ongoing.
     nodes: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
 
@@ -166,7 +189,7 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Bar(msgspec.Struct, frozen=True, kw_only=True):
-    """A resource ran here from `began_at` to `ended_at`."""
+    """A period in which a resource ran on a node, from `began_at` to `ended_at`."""
 
     resource: str
     node: str
@@ -176,7 +199,7 @@ class Bar(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
-    """`questions`: the questions about this incident that nobody has answered yet."""
+    """The timeline of an incident. `questions` are the questions about it that have not been answered yet."""
 
     incident: Incident
     marks: tuple[Mark, ...] = ()
@@ -199,16 +222,18 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     dc: str = ""
     is_idle: bool = True
     is_maintenance: bool = False
-    notes: tuple[Text, ...] = ()  # the banners of crm_mon
+    notes: tuple[Text, ...] = ()  # The banners that crm_mon shows.
     questions: tuple[Question, ...] = ()
     nodes: tuple[Node, ...] = ()
     links: tuple[Link, ...] = ()
     arbiters: tuple[Arbiter, ...] = ()
     resources: tuple[Resource, ...] = ()
-    incidents: tuple[Incident, ...] = ()  # of the last days, the newest first
+    incidents: tuple[Incident, ...] = ()  # Those of the last few days, newest first.
 
 
 class Reason(msgspec.Struct, frozen=True, kw_only=True):
+    """One factor in the placement of a resource."""
+
     kind: str  # location, colocation, fail-count, standby, ...
     text: Text
     subject: str = ""
@@ -218,18 +243,22 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeReasons(msgspec.Struct, frozen=True, kw_only=True):
+    """Whether a resource can run on one node, and why."""
+
     node: str
     verdict: Literal["chosen", "possible", "forbidden", "unavailable"]
     score: int | None = None
     reasons: tuple[Reason, ...] = ()
-    moves: tuple[Text, ...] = ()  # what would bring the resource here
+    moves: tuple[Text, ...] = ()  # Changes that would move the resource to this node.
 
 
 class Why(msgspec.Struct, frozen=True, kw_only=True):
+    """The explanation of a resource's placement."""
+
     resource: str
-    text: Text  # the answer in one sentence
+    text: Text  # The answer in one sentence.
     nodes: tuple[NodeReasons, ...] = ()
-    reasons: tuple[Reason, ...] = ()  # why it does not run, is not promoted, or waits
+    reasons: tuple[Reason, ...] = ()  # Why it is not running, is not promoted, or is waiting.
 
 
 class Standby(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="standby"):
@@ -238,7 +267,7 @@ class Standby(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="s
 
 
 class Maintenance(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="maintenance"):
-    """Of a node, of a resource, or (neither is given) of the whole cluster."""
+    """Turn maintenance mode on or off for a node, for a resource, or (if neither is given) for the whole cluster."""
 
     node: str = ""
     resource: str = ""
@@ -246,7 +275,9 @@ class Maintenance(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", ta
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="move"):
-    """`node` "": away from where it is. `minutes` 0: the constraint stays until `Clear`."""
+    """Move a resource to `node` or, if that is empty, away from its current node. If `minutes` is 0, the constraint
+    stays until `Clear`.
+    """
 
     resource: str
     node: str = ""
@@ -260,7 +291,7 @@ class Clear(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="cle
 
 
 class Cleanup(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="cleanup"):
-    resource: str = ""  # "": all
+    resource: str = ""  # Empty for all resources.
     node: str = ""
 
 
@@ -278,7 +309,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="an
 
 
 class Fence(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="fence"):
-    """Switch a node off, or restart it. `confirm`: the node's name once more, typed by a person."""
+    """Power a node off, or reboot it. `confirm` is the node's name again, typed by the operator."""
 
     node: str
     action: Literal["off", "reboot"] = "reboot"
@@ -286,7 +317,7 @@ class Fence(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="fen
 
 
 class ConfirmOff(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="confirm"):
-    """A person's word that the node is off."""
+    """An operator's confirmation that the node is powered off."""
 
     node: str
     confirm: str
@@ -296,19 +327,21 @@ Act = Standby | Maintenance | Move | Clear | Cleanup | Run | Answer | Fence | Co
 
 
 class Effects(msgspec.Struct, frozen=True, kw_only=True):
-    """What an action or a change would do. Send `etag` with the action: it is refused if it would do something else by then."""
+    """What an action or a change would do. Send `etag` with the action, which is then refused if its effects have
+    changed.
+    """
 
     etag: str
     text: Text
-    actions: tuple[Text, ...] = ()  # in the order in which the cluster would do them
-    difference: tuple[str, ...] = ()  # lines of the configuration, with "+ " and "- " in front
-    stopped_s: dict[str, float] = {}  # resource -> how long it is probably away
-    leaves: tuple[Text, ...] = ()  # what stays behind, such as a constraint
-    findings: tuple[Text, ...] = ()  # the doctor's, that would be new
+    actions: tuple[Text, ...] = ()  # In the order in which the cluster would execute them.
+    difference: tuple[str, ...] = ()  # Configuration lines, prefixed with "+ " or "- ".
+    stopped_s: dict[str, float] = {}  # The estimated downtime of each resource.
+    leaves: tuple[Text, ...] = ()  # What remains afterwards, such as a constraint.
+    findings: tuple[Text, ...] = ()  # New findings of the doctor (the configuration checker).
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True):
-    """`request`: the id of the request. It can be used later to ask for the result."""
+    """The result of an executed action. `request` is the id of the request, with which the result can be queried later."""
 
     request: str
     text: Text
@@ -323,12 +356,15 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     by: str
     created_at: int
     effects: Effects
-    is_stale: bool = False  # the configuration has changed since
+    is_stale: bool = False  # The configuration has changed since it was staged.
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """One fault, and what it would do to the services. For a staged change, `change` says whether this is better or worse than with the
-    present configuration, and `was` what the fault does there."""
+    """A simulated fault and its effect on the services.
+
+    For a staged change, `change` says whether the outcome is better or worse than with the current configuration, and
+    `was` is the outcome with the current configuration.
+    """
 
     id: str
     text: str
@@ -338,17 +374,22 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     seconds: float = 0
     services: tuple[str, ...] = ()
     why: str = ""
-    remedy: tuple[str, ...] = ()  # commands
+    remedy: tuple[str, ...] = ()  # Commands.
     change: Literal["", "better", "worse"] = ""
     was: str = ""
-    said: Said | None = None  # `text` and `why` with their codes
-    said_why: Said | None = None
+    said: Said | None = None  # `text` as a localized message.
+    said_why: Said | None = None  # `why` as a localized message.
 
 
 class Proof(msgspec.Struct, frozen=True, kw_only=True):
-    """Every single fault, simulated with the present configuration or with the staged `change`. `version`: that of the configuration.
-    `powerless`: which fence devices cannot work, and why. `is_maintained`: the cluster is in maintenance, and the faults are played as if
-    it were not."""
+    """The result of simulating every single fault, with the current configuration or with the staged `change`.
+
+    `version` is the version of the configuration.
+
+    `powerless` says which fence devices cannot work, and why.
+
+    `is_maintained` means that the cluster is in maintenance mode, and that the faults were simulated as if it were not.
+    """
 
     state: Literal["running", "done", "failed"]
     change: str = ""
@@ -360,5 +401,5 @@ class Proof(msgspec.Struct, frozen=True, kw_only=True):
     powerless: tuple[str, ...] = ()
     is_maintained: bool = False
     problem: str = ""
-    said_problem: Said | None = None  # with its code
-    is_stale: bool = False  # the configuration has changed since
+    said_problem: Said | None = None  # `problem` as a localized message.
+    is_stale: bool = False  # The configuration has changed since the proof.

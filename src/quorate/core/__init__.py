@@ -1,1 +1,3 @@
-"""What is decided: pure machines, ``handle(event, now) -> effects``. No input or output, clock, randomness or thread."""
+"""The cluster's decision logic, as pure state machines: ``handle(event, now) -> effects``. It uses no I/O, clock,
+randomness or threads.
+"""

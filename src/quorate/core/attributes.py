@@ -1,10 +1,16 @@
-"""Dampening of transient node attributes: a value that changes often enters the log once.
+"""Dampening of transient node attributes, so that a value that changes often enters the replicated log only once.
 
-Decided here: when an attribute set on this node is put into the log. Not decided here: its value in the state
-(`replication/apply`). A delay is remembered for each name and node; the first set starts it, later ones replace the value but not
-the timer, and what comes due is logged. Who set it was answered long before: what is lost on its way is said again, and who asks this
-node gets the value that was set (`expected`), as from Pacemaker's attribute daemon.
-Source: attrd_updater(8), --delay. Bound: `NAMES_MAX` delayed at once; beyond it there is no delay. As many are remembered on their way.
+This module decides when an attribute that was set on this node is submitted to the log. `replication/apply` decides its
+value in the replicated state. There is one delay for each name and node. The first update starts it, later updates
+replace the value but not the timer, and the value is submitted when the timer fires.
+
+The client that set the value got its reply long before, so an update that is lost in flight is submitted again. A query
+on this node returns the value that was set (`pending_update`), as with Pacemaker's attribute daemon.
+
+Source: attrd_updater(8), --delay.
+
+Bound: at most `NAMES_MAX` attributes are delayed at once; further ones get no delay. The same number is tracked in
+flight.
 """
 
 from __future__ import annotations
@@ -19,29 +25,31 @@ from quorate.model.ids import MILLISECOND
 
 NAMES_MAX = 1_000
 TIMER = "attribute:"
-RETRY_MS = 50  # before the engine is given again what it had no room for
+RETRY_MS = 50  # delay before resubmitting an update for which the engine's queue had no space
 
 
 class Attributes(ManagerPart):
-    """Holds back the updates of attributes that have a delay, and sends lost ones again."""
+    """The manager part that holds back attribute updates that have a delay, and resubmits lost ones."""
 
     TIMERS = (TIMER,)
 
     def __init__(self) -> None:
         self._delayed: dict[str, entries.AttributeUpdate] = {}
-        self._on_way: dict[str, entries.AttributeUpdate] = {}  # given to the log, not applied yet
+        self._on_way: dict[str, entries.AttributeUpdate] = {}  # submitted to the log, not applied yet
 
     def handle(self, event: ev.Routed, moment: Moment) -> Sequence[fx.Effect]:
         return self.timer(event.name) if isinstance(event, ev.TimerFired) else ()
 
     def expected(self, node: str, name: str, set_type: str = "instance_attributes") -> entries.AttributeUpdate | None:
-        """What was set last here and is not in the state yet."""
+        """Return the last update that was set on this node and is not in the replicated state yet, if there is one."""
         key = _key(node, name, set_type)
         update = self._delayed.get(key) or self._on_way.get(key)
         return None if update is None or update.pattern else update
 
     def waiting(self, node: str) -> int:
-        """Characters of the names and values that were set on this node's word and are not in the state yet."""
+        """Return the total length of the names and values that were set for `node` and are not in the replicated state
+        yet.
+        """
         updates = (*self._delayed.values(), *self._on_way.values())
         return sum(len(each.name) + len(each.value or "") for each in updates if each.node == node)
 
@@ -50,7 +58,7 @@ class Attributes(ManagerPart):
         return sum(update.node == node for update in self._delayed.values())
 
     def set(self, update: entries.AttributeUpdate, delay_ms: int, now: int) -> Sequence[fx.Effect]:
-        """Log it now, or after its delay."""
+        """Submit an update to the log, now or after its delay."""
         key = _key_of(update)
         if key in self._delayed:
             self._delayed[key] = update
@@ -61,7 +69,10 @@ class Attributes(ManagerPart):
         return [fx.SetTimer(name=TIMER + key, at=now + delay_ms * MILLISECOND)]
 
     def release(self, update: entries.AttributeUpdate) -> Sequence[fx.Effect]:
-        """`update` is logged without a delay: what waits for the same name, or for a name that its pattern may match, goes first."""
+        """Submit the delayed updates that must precede `update`, which is about to be logged without a delay.
+
+        These are the update for the same name or, if `update` is a pattern, those for all names that it may match.
+        """
         keys = (
             [key for key, each in self._delayed.items() if each.node == update.node]
             if update.pattern
@@ -79,11 +90,14 @@ class Attributes(ManagerPart):
             del self._on_way[key]
 
     def lost(self, update: entries.AttributeUpdate, now: int, *, pauses: bool) -> Sequence[fx.Effect]:
-        """Try again to log an update that was lost on its way. `pauses`: the engine has no room for it at present, so it is tried later; by
-        then a newer value may wait."""
+        """Resubmit an update that was lost in flight.
+
+        If `is_queue_full` is true, the engine has no space for it now, so it is retried later. A newer value may
+        replace it by then.
+        """
         if not pauses:
             return [fx.Log(entry=update)]
-        self.applied(update)  # it is not on its way any more
+        self.applied(update)  # it is no longer in flight
         if _key_of(update) in self._delayed:
             return []
         if len(self._delayed) >= NAMES_MAX:
@@ -93,12 +107,12 @@ class Attributes(ManagerPart):
         return self.set(update, RETRY_MS, now)
 
     def timer(self, name: str) -> Sequence[fx.Effect]:
-        """`name` begins with `TIMER`."""
+        """Submit the update whose delay has expired. `name` begins with `TIMER`."""
         update = self._delayed.pop(name.removeprefix(TIMER), None)
         return [] if update is None else [self._logged(update)]
 
     def flush(self) -> Sequence[fx.Effect]:
-        """Everything that waits, now (attrd_updater --refresh, and before this node leaves)."""
+        """Submit all delayed updates now (for attrd_updater --refresh, and before this node leaves)."""
         waiting, self._delayed = self._delayed, {}
         out: list[fx.Effect] = []
         for key, update in waiting.items():

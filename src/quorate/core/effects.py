@@ -1,7 +1,11 @@
-"""What the manager's machines ask for. The driver (daemon or simulator) carries effects out in list order.
+"""Effects: the requests of the manager's state machines. The driver (daemon or simulator) executes them in list order.
 
-Machines inside the manager use `Log` to put an entry into the replicated log; `core/manager` turns it into engine traffic.
-All others go to the driver. Every effect that takes time is answered by an event of `core/events` with the same key.
+Machines inside the manager use `Log` to submit an entry to the replicated log, and `core/manager` turns that into
+traffic for the engine (the membership and messaging process). All other effects go to the driver. Every effect that
+takes time is answered by an event of `core/events` with the same key.
+
+A "lineage" identifies one line of history of the configuration, and a "fork" is a configuration that has diverged from
+the cluster's.
 """
 
 from __future__ import annotations
@@ -25,7 +29,7 @@ if TYPE_CHECKING:
 
 
 class SetTimer(msgspec.Struct, frozen=True, kw_only=True):
-    """Fire `TimerFired(name)` at `at` (BOOTTIME ns); replaces a timer of the same name. A late one is harmless."""
+    """Fire `TimerFired(name)` at `at` (BOOTTIME ns), replacing any timer of the same name. A late firing does no harm."""
 
     name: str
     at: int
@@ -36,16 +40,15 @@ class CancelTimer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
-    """A message a user may see: `code` from the machine's own list, `fields` for the text. severity: debug, info,
-    notice, warning, error, critical. Logs, alerts and explanations are views of it."""
+    """A message that a user may see. Logs, alerts and explanations are all derived from reports."""
 
-    severity: str
-    code: str
-    fields: dict[str, str] = msgspec.field(default_factory=dict)
+    severity: str  # debug, info, notice, warning, error or critical
+    code: str  # from the reporting machine's own list
+    fields: dict[str, str] = msgspec.field(default_factory=dict)  # values for the message text
 
 
 class Log(msgspec.Struct, frozen=True, kw_only=True):
-    """Put an entry into the replicated log (inside the manager only). Lost ones come back as `EntryLost`."""
+    """Submit an entry to the replicated log (inside the manager only). A lost entry comes back as `EntryLost`."""
 
     entry: entries.Entry
 
@@ -55,100 +58,109 @@ class ToEngine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SaveState(msgspec.Struct, frozen=True, kw_only=True):
-    """Store atomically and durably: the promise, and the configuration as the new generation. Answer: `Saved(key)`.
-
-    `cib` is serialised by the driver at once (before it returns), so the machine may go on changing it. `lineages`: what it has
-    behind it. `change`: the encoded `entries.Change` that it comes from, without its XML; b"" when it comes from another node."""
+    """Store the promised epoch, and the configuration as a new generation, atomically and durably. Answer:
+    `Saved(key)`.
+    """
 
     key: int
     promised: int
     position: entries.Position
-    cib: Cib
-    lineages: Reaches = ()
+    cib: Cib  # the driver serializes it before it returns, so the machine may go on changing it
+    lineages: Reaches = ()  # the lineages in this configuration's history
+    # the encoded `entries.Change` that caused it, without its XML; b"" if it came from another node
     change: bytes = b""
 
     def document(self) -> bytes:
-        """What is stored: the configuration, and what must come back with it."""
+        """Return the bytes to store: the configuration, and the lineages that must be restored with it."""
         return self.cib.serialize() + comment(self.lineages)
 
 
 class AppendJournal(msgspec.Struct, frozen=True, kw_only=True):
-    """Append configuration entries (encoded `entries.Change`) with the position after each. Answer: `Saved(key)`
-    after fsync."""
+    """Append configuration entries (encoded `entries.Change`), each with the log position after it. Answer:
+    `Saved(key)` after fsync.
+    """
 
     key: int
     records: tuple[tuple[entries.Position, bytes], ...]
 
 
 class SavePromise(msgspec.Struct, frozen=True, kw_only=True):
-    """Store the promised epoch durably, and the lineage that the stored state belongs to from now on. Answer:
+    """Durably store the promised epoch, and the lineage that the stored state belongs to from now on. Answer:
     `Saved(key)`.
 
-    `dirty`: the stored configuration holds changes that were never committed. `forked`: the name of the fork that it is,
-    "" if it is none. Both stand until the next SavePromise."""
+    `dirty` and `forked` remain valid until the next `SavePromise`.
+    """
 
     key: int
     promised: int
     lineage: int
-    dirty: bool = False
-    forked: str = ""
+    dirty: bool = False  # the stored configuration holds changes that were never committed
+    forked: str = ""  # the name of the fork that it is; "" if it is not one
 
 
 class SavePromiseTable(msgspec.Struct, frozen=True, kw_only=True):
-    """Store the table of self-fencing promises durably. Answer: `Saved(key)`; given back in `StoredState.promises`.
-
-    `binds_release`: a release without promises must refuse to run with this state directory."""
+    """Durably store the table of the nodes' promises to self-fence. Answer: `Saved(key)`. It is returned in
+    `StoredState.promises`.
+    """
 
     key: int
     data: bytes
-    binds_release: bool
+    binds_release: bool  # a release without promises must refuse to run with this state directory
 
 
 class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
-    """Keep what this node had and the cluster has not chosen: a file named in the report. No answer.
-
-    `lost`: there are changes in it that the cluster does not have, so people are told until somebody has looked. `base`: the last
-    position that both had, if it is known."""
+    """Save this node's configuration, which the cluster did not choose, in a file that the report names. There is no
+    answer.
+    """
 
     name: str
     cib: Cib
+    # it has changes that the cluster lacks, so operators are warned until one has reviewed it
     lost: bool = False
-    base: entries.Position | None = None
+    base: entries.Position | None = None  # the last position that both had in common, if known
 
 
 class SaveFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """Keep `data` in the run directory (gone with the boot): what a restarted manager must know. Given back in
-    `Started.facts`."""
+    """Store what a restarted manager must know in the run directory, which a reboot clears. It is returned in
+    `Started.facts`.
+    """
 
     data: bytes
 
 
 class SaveSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The cluster's settings are these from now on: keep them for the next start, bring this node's file in line with them unless
-    somebody has edited it, and let everything on this node that holds settings work by them. `passed`: an edited file that is no wish
-    any more, for `ManagerConfiguration.passed`. No answer."""
+    """Adopt new cluster-wide settings. There is no answer.
+
+    The driver stores them for the next start, updates this node's settings file unless it has been edited, and applies
+    them to everything on this node that uses settings.
+    """
 
     agreed: Agreed
-    passed: Agreed | None = None
+    passed: Agreed | None = None  # a local edit that is now obsolete, for `ManagerConfiguration.passed`
 
 
 class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
-    """Run this engine in place of the present one from `at` on (ns of BOOTTIME); the manager goes on. Where it runs already nothing
-    happens. Answer: `EngineGone` and a view, as after any other end of an engine. All nodes do so: until `meet_by` no view is told that
-    lacks one of them. `between`: on the disk before anything else, for `ManagerConfiguration.between` at the next start; if that cannot be
-    written, the engine stays."""
+    """Replace the running engine with `engine`, while the manager keeps running. All nodes do this.
+
+    Nothing happens if that engine is already running. Answer: `EngineGone` and then a view, as after any other exit of
+    an engine.
+    """
 
     engine: str
-    at: int
-    meet_by: int = 0
+    at: int  # when to switch, in BOOTTIME ns
+    meet_by: int = 0  # until then, no view that lacks one of the nodes is reported
+    # The old and the new engine, for `ManagerConfiguration.between` at the next start. This is written to disk first;
+    # if that fails, the engine is not switched.
     between: tuple[str, ...] = ()
 
 
 class RunAgent(msgspec.Struct, frozen=True, kw_only=True):
     """Run one action of a resource agent (ocf, lsb, systemd, service). Answer: exactly one `AgentExited(key)`.
 
-    `key` is unique on this node for this manager's run. The driver writes the ledger before it executes, builds the
-    environment (CONTRACT: OCF_*), and at `timeout_ms` ends the whole process group (`AgentExited.timed_out`)."""
+    `key` is unique on this node for this run of the manager. The driver writes the ledger before it executes the agent,
+    builds the environment (CONTRACT: OCF_*), and kills the whole process group after `timeout_ms`
+    (`AgentExited.timed_out`).
+    """
 
     key: str
     resource: str  # instance id for OCF_RESOURCE_INSTANCE
@@ -175,7 +187,7 @@ class RunFenceAgent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KillAgent(msgspec.Struct, frozen=True, kw_only=True):
-    """End the process group of a running action now (its `AgentExited` follows, `killed`)."""
+    """Kill the process group of a running action now. Its `AgentExited` follows, with `killed` set."""
 
     key: str
 
@@ -187,16 +199,20 @@ class LoadMetadata(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KeepAlert(msgspec.Struct, frozen=True, kw_only=True):
-    """Append to the journal of alerts, before anything that follows; `replaces`: in place of all that is in it. No
-    answer; given back in `Started.alert_records`."""
+    """Append a record to the alert journal, before any later effect is executed.
+
+    There is no answer. The records are returned in `Started.alert_records`.
+    """
 
     record: alerts.Record
-    replaces: bool = False
+    replaces: bool = False  # replace the whole journal with this record
 
 
 class RunAlert(msgspec.Struct, frozen=True, kw_only=True):
-    """Call an alert agent (`path`) for one recipient, with the least rights, ended as a group at the recipient's
-    timeout. Answer: exactly one `AlertExited(key)`."""
+    """Run an alert agent (`path`) for one recipient, with minimal privileges. Answer: exactly one `AlertExited(key)`.
+
+    Its process group is killed at the recipient's timeout.
+    """
 
     key: str
     path: str
@@ -206,32 +222,36 @@ class RunAlert(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CallRemote(msgspec.Struct, frozen=True, kw_only=True):
-    """Connect to a remote node, in place of any connection to it that there is. Answer: `RemoteHeard` for each message that it sends, and
-    at the end one `RemoteLost`, unless it was hung up. `is_of_machine`: the address may be the name of the node on which a container
-    runs."""
+    """Connect to a remote node, replacing any existing connection to it.
+
+    Answer: `RemoteHeard` for each message that it sends, and finally one `RemoteLost`, unless `HangUp` closed the
+    connection.
+    """
 
     node: str
     call: int
     address: str
     port: int
-    is_of_machine: bool = False
+    is_of_machine: bool = False  # `address` may be the name of the node on which a container runs
 
 
 class ToRemote(msgspec.Struct, frozen=True, kw_only=True):
-    """Say this on the present connection; without one, to nobody."""
+    """Send a message on the current connection to a remote node. Without a connection, it is dropped."""
 
     node: str
     message: remote.ToRemote
 
 
 class HangUp(msgspec.Struct, frozen=True, kw_only=True):
-    """End the connection, after what was said. No answer."""
+    """Close the connection to a remote node, after the messages already sent. There is no answer."""
 
     node: str
 
 
 class RunScheduler(msgspec.Struct, frozen=True, kw_only=True):
-    """Schedule this CIB (serialised by the driver at once) as of the driver's wall time. Answer: `Scheduled(key)`."""
+    """Run the scheduler on this CIB at the driver's wall-clock time. The driver serializes the CIB immediately. Answer:
+    `Scheduled(key)`.
+    """
 
     key: int
     cib: Cib
@@ -245,27 +265,37 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AskArbiter(msgspec.Struct, frozen=True, kw_only=True):
-    """Ask an arbiter. Answer: `ArbiterAnswered` with the question's key, within the arbiter's timeout; `SILENT` when
-    nothing came. A question may follow while an earlier one is still open."""
+    """Send a question to an arbiter (an external tie-breaker).
+
+    Answer: `ArbiterAnswered` with the question's key, within the arbiter's timeout; `SILENT` if the arbiter did not
+    reply. A question may be sent while an earlier one is still open.
+    """
 
     question: Question
 
 
 class TellFeeder(msgspec.Struct, frozen=True, kw_only=True):
-    """Give the feeder these terms. From now on the driver checks each start by them (`core/promises/feeding.start_refusal`)."""
+    """Send these terms to the feeder, which feeds the watchdog.
+
+    From now on, the driver checks each start against them (`core/promises/feeding.start_refusal`).
+    """
 
     terms: FeederTerms
 
 
 class StopNode(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect that ends this node, which must not go on: `reboot`/`off` by self-fencing (sysrq or the like), or `exit` of the manager.
+    """Stop this node, which must not continue.
 
-    how: "reboot" | "off" | "exit" | "left" (the whole stack stops: a clean departure, or one that took too long). `is_emptied`:
-    nothing runs here any more, so that the watchdog may be disarmed."""
+    `how` is one of:
+
+    * "reboot" or "off": self-fence, by sysrq or similar.
+    * "exit": the manager exits.
+    * "left": the whole stack stops, after a clean departure or one that took too long.
+    """
 
     how: str
     cause: str
-    is_emptied: bool = False
+    is_emptied: bool = False  # no service runs here any more, so the watchdog may be disarmed
 
 
 Effect = Union[
@@ -300,7 +330,7 @@ Effect = Union[
 
 
 class Effects(list[Effect]):
-    """What comes of one event, in order: a machine and its parts add to the same."""
+    """The effects of one event, in order. A machine and its parts append to the same list."""
 
     def log(self, entry: entries.Entry) -> None:
         self.append(Log(entry=entry))
@@ -315,17 +345,19 @@ class Effects(list[Effect]):
         self.append(CancelTimer(name=name))
 
     def take(self) -> list[Effect]:
-        """Hand out the effects to the one who carries them out. The next event begins with none."""
+        """Return the effects for execution, and clear the list for the next event."""
         effects = list(self)
         self.clear()
         return effects
 
 
 def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
-    """One report for each line. `about`: which agent, in the fields of a sentence of "agent-says"."""
+    """Return one report for each line of an agent's error output. `about` identifies the agent, as fields of the
+    "agent-says" message.
+    """
     severity = "warning" if failed else "info"
     return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in for_log(errors)]
 
 
-# What the machines of a manager give out. The last is of a connection to a remote node.
+# Everything that the manager's machines emit. `AgentExited` comes from a connection to a remote node.
 Output = Effect | ev.Inner | ev.AgentExited

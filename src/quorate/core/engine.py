@@ -1,4 +1,8 @@
-"""What the machines of every engine (heartbeat, Corosync, and the groups of applications above them) hear and ask for alike."""
+"""The events and effects that the state machines of all engines share.
+
+An engine is the process that provides membership and ordered messages to the node's manager. These types are used by
+the heartbeat engine, the Corosync engine, and the application groups on top of them.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +20,18 @@ class ManagerRequest(msgspec.Struct, frozen=True):
 
 
 class ManagerGone(msgspec.Struct, frozen=True):
-    """The event that this node's manager is gone: its connection ended, or it has shown no sign of life for too long. It leaves the group,
-    and takes part in no group of applications; the node stays."""
+    """The event that this node's manager is gone: its connection closed, or it has shown no sign of life for too long.
+
+    The manager leaves the group and takes part in no application group. The node remains a member.
+    """
 
     cause: str
 
 
 class ManagerBack(msgspec.Struct, frozen=True):
-    """One that counted as gone by its stamp shows life again. It is told EngineGone and has to join anew."""
+    """The event that a manager whose liveness timestamp had expired is alive again. It is sent `EngineGone` and must
+    join again.
+    """
 
 
 class ToManager(msgspec.Struct, frozen=True):

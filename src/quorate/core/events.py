@@ -1,4 +1,9 @@
-"""What the drivers tell the manager. Each comes with `now` (BOOTTIME ns) as the second argument of `handle`."""
+"""The events that the manager's state machines handle. Each comes with `now` (BOOTTIME ns) as the second argument of
+`handle`.
+
+Most come from the driver (daemon or simulator), often in answer to an effect of `core/effects`. The others arise inside
+the manager. An entry is an item of the replicated log, and a view is an agreed membership.
+"""
 
 from __future__ import annotations
 
@@ -19,40 +24,39 @@ from quorate.model.zones import UTC, Zone
 
 
 class StoredState(msgspec.Struct, frozen=True, kw_only=True):
-    """What the disk held at the start: None where there was nothing. `report` names a damaged file that was passed
-    over.
-
-    `journal`: the changes since `cib`, encoded `entries.Change` with the position after each; `position` is that after
-    all of them, `base` that of `cib` itself (the lowest of all if it is not known). `dirty` and `forked`: as
-    `SavePromise` kept them. `promises`: as `SavePromiseTable` kept them."""
+    """The state that was on disk at startup."""
 
     promised: int
-    position: entries.Position
-    cib: bytes | None
-    report: str = ""
+    position: entries.Position  # the log position after all entries of `journal`
+    cib: bytes | None  # None if nothing was stored
+    report: str = ""  # names a damaged file that was skipped
+    # The changes since `cib`, as encoded `entries.Change`, each with the log position after it.
     journal: tuple[tuple[entries.Position, bytes], ...] = ()
+    # the position of `cib` itself; the lowest possible if unknown
     base: entries.Position = entries.Position(0, 0)
-    dirty: bool = False
-    forked: str = ""
-    promises: bytes = b""
+    dirty: bool = False  # as stored by `SavePromise`
+    forked: str = ""  # as stored by `SavePromise`
+    promises: bytes = b""  # as stored by `SavePromiseTable`
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
-    """The manager begins. `boot_id` of the machine, `incarnation` a random number, `wall` seconds now in `zone`, `facts` what
-    `SaveFacts` kept during this boot (empty: nothing), `alert_records` what `KeepAlert` kept, in order."""
+    """The manager has started."""
 
-    boot_id: str
-    incarnation: int
+    boot_id: str  # of the machine
+    incarnation: int  # a random number that identifies this run of the manager
     stored: StoredState
-    wall: int
-    facts: bytes = b""
-    alert_records: tuple[alerts.Record, ...] = ()
+    wall: int  # the current wall-clock time, in seconds
+    facts: bytes = b""  # what `SaveFacts` stored during this boot; empty if nothing
+    alert_records: tuple[alerts.Record, ...] = ()  # what `KeepAlert` stored, in order
     zone: Zone = UTC
 
 
 class WallClock(msgspec.Struct, frozen=True, kw_only=True):
-    """The driver's wall time, given before events whose handling stamps status (monotonic enough: never used to
-    decide safety), and the machine's time zone, for rules with dates."""
+    """The driver's wall-clock time, and the machine's time zone for date rules.
+
+    It is sent before events whose handling writes timestamps into the status. It is monotonic enough for that, and is
+    never used for safety decisions.
+    """
 
     wall: int
     zone: Zone = UTC
@@ -67,83 +71,80 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Saved(msgspec.Struct, frozen=True, kw_only=True):
-    """A SaveState, SavePromise or AppendJournal is durable; `error` if it is not (disk full: this node must not
-    acknowledge). `shortage`: a sentence while the disk has no more room than what is kept back for such writes."""
+    """A `SaveState`, `SavePromise` or `AppendJournal` has finished. The data is durable unless `error` is set."""
 
     key: int
-    error: str = ""
-    shortage: str = ""
+    error: str = ""  # why it failed, such as a full disk; this node must then not acknowledge
+    shortage: str = ""  # a message while the disk has only the space that is reserved for such writes
 
 
 class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
-    """An agent's action is over. `rc` is the OCF exit code (LSB and systemd already mapped). Exactly one per
-    RunAgent/RunFenceAgent.
-
-    `timed_out`: ended by its timeout. `killed`: by KillAgent. `missing`: the agent is not installed. `alive`: its
-    process group could not be ended within the grace: what it does is unknown, and another of these events follows when
-    it is gone after all. `reason`: last ocf-exit-reason; `output`: bounded standard output (fence lists,
-    metadata), `errors`: bounded standard error. `exit_code`: the agent's own, before `rc` was made of it; None: it gave none,
-    or `rc` is it. `ended`, `left`: processes that a successful stop had left behind, in words: those that were ended afterwards, and those
-    that live on.
-    `system_stops`: the machine is being shut down, which may have ended the service. `is_polled`: it runs, and this node would learn of its
-    end by a monitor only. `said`: the reason with its code, where it is this program's and not the agent's. `is_refused`: the
-    driver did not run the agent, for the reason in `said`. `is_recovering`: the service's own supervisor is bringing it back."""
+    """An agent's action has finished. There is exactly one for each `RunAgent` or `RunFenceAgent`, except as noted at
+    `alive`.
+    """
 
     key: str
-    rc: int
-    timed_out: bool = False
-    killed: bool = False
-    missing: bool = False
+    rc: int  # the OCF exit code; LSB and systemd results are already mapped
+    timed_out: bool = False  # it was killed at its timeout
+    killed: bool = False  # it was killed by `KillAgent`
+    missing: bool = False  # the agent is not installed
+    # Its process group could not be killed within the grace period, so what it does is unknown. Another `AgentExited`
+    # follows when it is finally gone.
     alive: bool = False
-    reason: str = ""
-    output: str = ""
-    errors: str = ""
+    reason: str = ""  # the last ocf-exit-reason
+    output: str = ""  # standard output, bounded (fence lists, metadata)
+    errors: str = ""  # standard error, bounded
+    # the agent's own code before it was mapped to `rc`; None if it gave none or it equals `rc`
     exit_code: int | None = None
-    started_at: int = 0  # wall seconds
+    started_at: int = 0  # wall-clock seconds
     execution_ms: int = 0
+    # descriptions of processes that a successful stop left behind and that were then killed
     ended: tuple[str, ...] = ()
-    left: tuple[str, ...] = ()
-    system_stops: bool = False
-    is_polled: bool = False
+    left: tuple[str, ...] = ()  # descriptions of such processes that are still running
+    system_stops: bool = False  # the machine is shutting down, which may have stopped the service
+    is_polled: bool = False  # the service runs, and only a monitor would tell this node of its exit
+    # the reason as a localized message, if it comes from quorate and not the agent
     said: Sentence | None = None
-    is_refused: bool = False
-    is_recovering: bool = False
+    is_refused: bool = False  # the driver did not run the agent, for the reason in `said`
+    is_recovering: bool = False  # the service's own supervisor is restarting it
 
 
 class ServiceNews(msgspec.Struct, frozen=True, kw_only=True):
-    """The kernel or systemd tells that a service of this node may have ended: its processes have, its unit is not active any more, or an
-    address or a mount is gone. Reason enough to ask its agent, and for nothing else. Events may be lost, doubled, late and false.
+    """The kernel or systemd reports that a service on this node may have stopped.
 
-    `name`: the resource, the address or the place. `is_supervised`: a process above the one that has ended lives, and may start it
-    again. `has_crashed`: it is known that nobody meant the service to end. `was_stopped`: it is known that somebody did."""
+    Its processes have exited, its unit is no longer active, or an address or a mount is gone. This justifies running
+    its agent's monitor and nothing else, because these events may be lost, duplicated, late or false.
+    """
 
     about: Literal["service", "address", "mount"]
-    name: str
-    is_supervised: bool = False
-    has_crashed: bool = False
-    was_stopped: bool = False
+    name: str  # the resource, the address or the mount point
+    is_supervised: bool = False  # a parent of the exited process is alive and may restart it
+    has_crashed: bool = False  # the exit is known to be unintended
+    was_stopped: bool = False  # the exit is known to be intended
 
 
 class AgentSlow(msgspec.Struct, frozen=True, kw_only=True):
-    """A resource agent's action has used up most of its time, and this is what its processes were doing. Comes up to twice for a RunAgent,
-    before its `AgentExited`; not at all where nobody could look."""
+    """A resource agent's action has used most of its timeout.
+
+    This comes at most twice for a `RunAgent`, before its `AgentExited`, and not at all if the processes could not be
+    inspected.
+    """
 
     key: str
-    look: WaitSample
+    look: WaitSample  # what its processes were doing
 
 
 class AlertExited(msgspec.Struct, frozen=True, kw_only=True):
-    """An alert agent has ended. `rc`: its exit code, 75 asks for another call later. `reason`: why it could not be run,
-    or the last line that it printed on standard error."""
+    """An alert agent has exited."""
 
     key: str
-    rc: int
+    rc: int  # its exit code; 75 requests a later retry
     timed_out: bool = False
-    reason: str = ""
+    reason: str = ""  # why it could not be run, or the last line of its standard error
 
 
 class MetadataLoaded(msgspec.Struct, frozen=True, kw_only=True):
-    """The agent's metadata XML, or None with the reason."""
+    """The answer to `LoadMetadata`: the agent's metadata XML, or None and an `error`."""
 
     agent: str
     xml: bytes | None
@@ -151,25 +152,25 @@ class MetadataLoaded(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Scheduled(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to RunScheduler: the graph, or None with the error. `messages`: warnings for people. `input_name`:
-    where the driver kept the input, for people."""
+    """The answer to `RunScheduler`: the transition graph, or None and an `error`."""
 
     key: int
     graph: Graph | None
     error: str = ""
-    messages: tuple[str, ...] = ()
-    input_name: str = ""
+    messages: tuple[str, ...] = ()  # warnings for the operator
+    input_name: str = ""  # where the driver saved the input, for the operator
 
 
 class Asked(msgspec.Struct, frozen=True, kw_only=True):
-    """A client's request; `uid` of its real user, checked by the driver. `user`: whose rights count, with the `groups` of that user.
-    `remote`: the remote node on which it was asked, "" for none; then uid, user and groups are only what that machine says."""
+    """A client's request."""
 
     client: int
-    uid: int
-    user: str
-    groups: tuple[str, ...] = ()
+    uid: int  # of the client's real user, verified by the driver
+    user: str  # the user whose permissions apply
+    groups: tuple[str, ...] = ()  # the groups of `user`
     request: protocol.Request
+    # The remote node on which the request was made, or "". If it is set, `uid`, `user` and `groups` are only what that
+    # machine claims.
     remote: str = ""
 
 
@@ -182,41 +183,41 @@ class ArbiterAnswered(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FeederReported(msgspec.Struct, frozen=True, kw_only=True):
-    """The feeder's report has changed."""
+    """The report of the feeder, which feeds the watchdog, has changed."""
 
     report: FeederReport
 
 
 class FileRead(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that this node's quorate.toml has changed. `file` is what it says of the cluster's settings."""
+    """This node's quorate.toml has changed. `file` holds the cluster-wide settings in it."""
 
     file: Agreed
 
 
 class StopAsked(msgspec.Struct, frozen=True, kw_only=True):
-    """SIGTERM: leave cleanly (empty this node first); a second one stops at once, leaving services running."""
+    """SIGTERM was received: move the services away and leave cleanly. A second SIGTERM stops at once and leaves the
+    services running.
+    """
 
     at_once: bool = False
     signal: entries.StopSignal | None = None
 
 
 class Applied(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry took its place in the agreed order and the replicated state has changed accordingly.
-
-    `view_index`: its number in this view. Not yet committed. `mine`: submitted by this node. `changed`: False for what stood there
-    already: nothing follows from it."""
+    """An entry has its place in the agreed order and was applied to the replicated state. It is not committed yet."""
 
     entry: entries.Entry
-    view_index: int
-    mine: bool
+    view_index: int  # its number in this view
+    mine: bool  # this node submitted it
     rc: int = 0
     message: Said = ""
-    changed: bool = True
+    changed: bool = True  # False if the state already had this content, so that nothing follows from it
 
 
 class Committed(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry is committed (once for each entry that gets there, in order). Side effects may run now, rights
-    permitting."""
+    """An entry is committed. This comes once for each such entry, in order. Side effects may run now, if `Rights`
+    allows them.
+    """
 
     entry: entries.Entry
     view_index: int
@@ -224,65 +225,70 @@ class Committed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EntryLost(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry that this node submitted was not delivered, or was void at a view change. Derive it anew."""
+    """An entry that this node submitted was not delivered, or was voided by a view change. Its submitter must derive it
+    again.
+    """
 
     entry: entries.Entry
     cause: str
 
 
 class Rights(msgspec.Struct, frozen=True, kw_only=True):
-    """What this node may do now (see core/quorum). `quorate` as in have-quorum; `why`: code of the reason for each
-    missing right. `deliberating`: nothing is begun or ended, for the moment in which an arbiter's word is awaited, or in which the others
-    are ahead in a change of the engine, or while the nodes' files differ in who counts."""
+    """What this node's partition is permitted to do now (see core/quorum)."""
 
-    keep: bool
-    fence: bool
-    write: bool
-    take_over: bool
-    quorate: bool
+    keep: bool  # keep its services running
+    fence: bool  # fence other nodes
+    write: bool  # change the configuration
+    take_over: bool  # start services that an absent node may have been running
+    quorate: bool  # as in have-quorum
     policy: str  # effective no-quorum-policy
-    why: tuple[tuple[str, str], ...] = ()
+    why: tuple[tuple[str, str], ...] = ()  # (permission, reason code) for each missing permission
+    # Nothing is started or stopped for now: an arbiter's decision is awaited, the other nodes are ahead in an engine
+    # switch, or the nodes' settings files disagree on the voters.
     deliberating: bool = False
 
     @property
     def is_disputed(self) -> bool:
-        """The nodes' files differ in who counts."""
+        """Whether the nodes' settings files disagree on the voters."""
         return ("fence", "files") in self.why
 
 
 class Situation(msgspec.Struct, frozen=True, kw_only=True):
-    """The standing facts after each synchronisation, given to every machine of the manager when one of them changes.
+    """The membership and permissions after a synchronization. Every machine of the manager receives it when any field
+    changes.
 
-    Names sorted. `online`: synced members. `absent`: known nodes that are not members. `graced`: absent managers of
-    live nodes whose grace has not run out (counted as online, nothing moves). `dc`: None while synchronising.
-    `exclusive`: no other partition can have the right to fence now (a majority or an arbiter's grant; not two_node, not
-    policy ignore). `postponed`: absent nodes against which nothing is done before time or a person says so. `lapses`:
-    (lost node, milliseconds) that this partition waits by the node's promise; `lapsed_at`: (lost node, BOOTTIME ns) at which
-    that wait is over. `unproven`: lost nodes that are not taken for off although fencing is disabled, because no wait proves it.
-    `presumed_off`: where nodes self-fence, the only lost ones that `stonith-enabled=false` alone settles; None elsewhere.
-    `watchdogs`: nodes whose watchdog may count as a fence device."""
+    Node names are sorted. A "promise" is a node's guarantee to self-fence within a known time.
+    """
 
     view: group.View | None
     synced: bool
     node: str
-    dc: str | None
-    online: tuple[str, ...]
+    dc: str | None  # None while synchronizing
+    online: tuple[str, ...]  # synchronized members
+    # live nodes whose manager is gone but within its grace period; they count as online, and nothing moves
     graced: tuple[str, ...]
-    absent: tuple[str, ...]
+    absent: tuple[str, ...]  # known nodes that are not members
     rights: Rights
     boot_ids: tuple[tuple[str, str], ...]  # of every node ever seen in this cluster's life
     incarnation: int
+    # No other partition can have permission to fence now. This takes a majority or an arbiter's grant; two_node and
+    # no-quorum-policy=ignore do not give it.
     exclusive: bool = False
+    # absent nodes against which nothing is done until a timeout or an operator's decision
     postponed: tuple[str, ...] = ()
+    # (lost node, ms) that this partition waits because of the node's promise
     lapses: tuple[tuple[str, int], ...] = ()
-    lapsed_at: tuple[tuple[str, int], ...] = ()
+    lapsed_at: tuple[tuple[str, int], ...] = ()  # (lost node, BOOTTIME ns) at which that wait ends
+    # Lost nodes that do not count as stopped although fencing is disabled, because no wait proves it.
     unproven: tuple[str, ...] = ()
+    # Where nodes self-fence, the only lost nodes that count as stopped because of `stonith-enabled=false` alone. None
+    # in other clusters.
     presumed_off: tuple[str, ...] | None = None
-    watchdogs: tuple[str, ...] = ()
+    watchdogs: tuple[str, ...] = ()  # nodes whose watchdog may count as a fence device
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):
-    """What a remote node says. `call`: of the `CallRemote` by which it was reached."""
+    """A message from a remote node. `call` identifies the `CallRemote` that opened the connection."""
 
     node: str
     call: int
@@ -290,7 +296,7 @@ class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RemoteLost(msgspec.Struct, frozen=True, kw_only=True):
-    """A call has not reached the remote node, or the connection has ended. `cause`: a sentence."""
+    """A `CallRemote` did not reach the remote node, or the connection has closed. `cause` is a readable message."""
 
     node: str
     call: int
@@ -298,32 +304,40 @@ class RemoteLost(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HeartbeatRefused(msgspec.Struct, frozen=True, kw_only=True):
-    """A peer's kernel has refused a heartbeat: its machine is alive, and no engine runs there."""
+    """A peer's kernel has refused a heartbeat, so its machine is alive but no engine runs there."""
 
     peer: int
 
 
 class SituationChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The situation has just become another one. This comes at once; the `Situation` itself goes through the inner queue."""
+    """The situation has just changed. This is delivered immediately, whereas the `Situation` itself goes through the
+    manager's internal queue.
+    """
 
     before: Situation
     after: Situation
 
 
 class LetGo(msgspec.Struct, frozen=True):
-    """The DC's word that this node may leave is committed. Nothing that waits in the inner queue is done any more."""
+    """The DC's permission for this node to leave is committed. Events still in the internal queue are no longer
+    handled.
+    """
 
 
 class Drained(msgspec.Struct, frozen=True):
-    """The inner queue is empty and the situation stands: the time for what a part does by itself."""
+    """The internal queue is empty and the situation is stable. Parts of the manager now do the work that they start
+    themselves.
+    """
 
 
 class AnswersDue(msgspec.Struct, frozen=True):
-    """All parts have heard `Drained`: clients that wait for a state of the cluster can be answered."""
+    """All parts have handled `Drained`, so clients that wait for a cluster state can be answered."""
 
 
 class Handled(msgspec.Struct, frozen=True):
-    """All that follows from an event of the driver is done. A part may still set timers, by `Outputs.do`, and returns nothing."""
+    """Everything that follows from a driver event is done. A part may still set timers through `Outputs.do`, but
+    returns nothing.
+    """
 
 
 Event = Union[
@@ -343,8 +357,7 @@ Event = Union[
     ArbiterAnswered,
     StopAsked,
 ]
-Outer = Union[Event, FeederReported, FileRead, RemoteHeard, RemoteLost]  # what a driver tells the manager
+Outer = Union[Event, FeederReported, FileRead, RemoteHeard, RemoteLost]  # what a driver sends to the manager
 Inner = Union[Applied, Committed, EntryLost, Situation]
-Routed = Union[  # what a part of the manager can hear; it gets the engine's events without their `FromEngine`
-    Outer, Inner, group.EngineEvent, HeartbeatRefused, SituationChanged, LetGo, Drained, AnswersDue, Handled
-]
+# what a part of the manager can receive; engine events arrive without their `FromEngine` wrapper
+Routed = Union[Outer, Inner, group.EngineEvent, HeartbeatRefused, SituationChanged, LetGo, Drained, AnswersDue, Handled]

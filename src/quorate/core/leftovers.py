@@ -33,18 +33,22 @@ class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
     program: str = ""  # the name of its executable, without the directory
     is_main: bool = False  # an action of the agent has left it running, and its parent is not part of the service
     has_exited: bool = False  # only for a main process
-    is_member: bool = False  # it was seen below a main process that has exited, or this stop has begun to kill it
+    # it was seen as a descendant of a main process that has exited, or this stop has begun to kill it
+    is_member: bool = False
     was_left: bool = False  # it has already been left running on purpose
     has_pid_file: bool = False  # a pid file still names it
     has_own_pid_file: bool = False  # that file is named after the agent, or after a file in the resource's parameters
-    has_crashed_child: bool = False  # a process below it has crashed, and no monitor has succeeded since
+    has_crashed_child: bool = False  # one of its descendants has crashed, and no monitor has succeeded since
     serves_fuse: bool = False
 
 
 def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[str] = ()) -> frozenset[int]:
-    """Return the PIDs of the living processes that belong to the service. All other living processes were left on purpose.
+    """Return the PIDs of the live processes that belong to the service. All other live processes were left running on
+    purpose.
 
-    `own_programs` are the names of the agent and of the files in the resource's parameters. A process shares the fate of its parent."""
+    `own_programs` are the names of the agent and of the files in the resource's parameters. A process is classified the
+    same way as its parent.
+    """
     living = {process.pid: process for process in processes if not process.has_exited}
     exited = [process for process in processes if process.has_exited]
     roots = [process for process in living.values() if process.parent not in living and not process.was_left]
@@ -57,7 +61,7 @@ def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[s
 def _own_mains(
     mains: Sequence[ServiceProcess], own_programs: Collection[str], *, has_main_exited: bool
 ) -> list[ServiceProcess]:
-    """Return the living main processes that are the service itself, and no helpers."""
+    """Return the live main processes that are the service itself rather than helpers."""
     named = [main for main in mains if main.program in own_programs and not _is_interpreter(main)]
     evident = [
         main

@@ -1,20 +1,22 @@
-"""The lock service's decisions. Who has which lock: one request, one instant, one answer and the lock's new state. Pure.
+"""The decision logic of the lock service, without I/O: a request and the current time give a reply and the lock's new
+state.
 
 Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older
 configuration may not do any more; what holds after a restart. Not decided here: who may ask, and how it gets
 to the disk before the answer leaves. The service is `quorate.arbiter_servers.lock_service`.
 
 Rules:
-* A lease is out until its time has run from the instant of the decision; meanwhile only its owner may extend it. It is
-  never made shorter, whatever is asked for.
-* Who acquires gets a new token, higher than any before it, for any lock; an owner that acquires again, too: its release of the
-  former lease may still be on the way, and must not end this one.
-* (lineage, epoch) of a lock only grows; who comes with less is refused (`STALE`), before all else. None given is the least.
-* After a restart no stored instant means anything: every lease on the disk is taken for just granted, and nothing new is
-  granted until the longest of them has run out. Owners may renew meanwhile, and acquire again.
-* In doubt, which is while the disk may hold an old state, the recorded owner may have lost its lock since: it gets more time only
-  if it shows the token of the lease that it still has.
-* Time does not go back: an earlier instant than one seen counts as that one.
+* A lease is active until its duration has passed, counted from the moment of the decision. Meanwhile only its owner may
+  extend it. No request ever shortens it.
+* Every acquisition gets a new token, higher than any earlier token of any lock. This also applies to an owner that
+  acquires again: its release of the previous lease may still be in flight, and must not end the new one.
+* A lock's (lineage, epoch), which identifies the version of the client's configuration, only increases. A request with
+  a lower pair is refused (`STALE`) before any other check. A request without one counts as the lowest.
+* Stored times are meaningless after a restart. Every lease on disk is treated as just granted, and no new lease is
+  granted until the longest of them has expired. Owners may renew or acquire again meanwhile.
+* The state is *in doubt* while the disk may hold outdated data. The recorded owner may have lost its lock since, so it
+  gets more time only if it presents the token of the lease that it still holds.
+* Time never goes backwards: a time earlier than the latest one seen is treated as the latest.
 """
 
 from __future__ import annotations
@@ -31,25 +33,27 @@ LOCKS_MAX_DEFAULT = 1_000
 
 
 class Lock(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of one lock. `owner` is the owner of the newest lease, also when it has run out. `lease_ms` is its length, counted from
-    when it was last granted or extended, long enough to cover all of it; 0: released, or never granted. `expires_at` is in BOOTTIME ns, and
-    holds for this run of the service only."""
+    """The state of one lock."""
 
     name: str
-    owner: str = ""
+    owner: str = ""  # the owner of the most recent lease, even if that has expired
     token: int = 0
+    # the lease's whole length from its last grant or extension; 0 if released or never granted
     lease_ms: int = 0
     epoch: int = 0
     lineage: int = 0
-    expires_at: int = 0
+    expires_at: int = 0  # BOOTTIME in ns; valid only until the service restarts
 
     def is_out(self, now: int) -> bool:
         return self.lease_ms > 0 and now < self.expires_at
 
 
 class LockRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """A request about one lock. `token` is that of the lease that is renewed or released. To acquire, it is that of the lease that the
-    owner still has by its own clock, or 0."""
+    """A request concerning one lock.
+
+    `token` identifies the lease to renew or release. In an acquire request, it is the token of the lease that the owner
+    still holds by its own clock, or 0.
+    """
 
     lock: str
     operation: Operation
@@ -61,37 +65,36 @@ class LockRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LockOutcome(enum.Enum):
-    GRANTED = "granted"  # yours, for what was asked, from the moment in which you asked
-    RELEASED = "released"  # it was yours and is free now
-    FREE = "free"  # nobody has it (to look, and to release what is free already)
-    HELD = "held"  # another has it
-    LOST = "lost"  # to renew and release: it is no longer what this token was given for; acquire anew
-    STALE = "stale"  # somebody with a newer configuration has been here
-    SETTLING = "settling"  # the service has restarted: leases that it no longer knows the end of may be out
+    # the client holds the lock for the requested time, counted from when it sent the request
+    GRANTED = "granted"
+    RELEASED = "released"  # the client held the lock, which is now free
+    FREE = "free"  # the lock is not held (reply to a query, or to the release of a free lock)
+    HELD = "held"  # another owner holds the lock
+    LOST = "lost"  # reply to renew or release: the token's lease is no longer current; acquire again
+    STALE = "stale"  # a client with a newer configuration has used this lock
+    SETTLING = "settling"  # the service has restarted, and leases with an unknown expiry may still be active
     FULL = "full"  # no room for another lock
 
 
 class LockReply(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to a request about a lock. `lock` is its state after the request. `wait_ms` is the time after which it may be worth asking
-    again, as far as is known; 0: unknown."""
+    """The reply to a lock request."""
 
     outcome: LockOutcome
-    lock: Lock
-    wait_ms: int = 0
+    lock: Lock  # the state after the request
+    wait_ms: int = 0  # the estimated time until a retry may succeed; 0 if unknown
 
 
 class LockContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What a decision needs to know beside the lock. `last_token`: the highest ever given. `is_in_doubt`: what is recorded may be
-    old."""
+    """The inputs to a decision other than the lock and the request."""
 
     now: int
-    last_token: int
-    settled_at: int
-    is_in_doubt: bool = False
+    last_token: int  # the highest token ever issued
+    settled_at: int  # the end of the wait after a restart; no new lease is granted before then
+    is_in_doubt: bool = False  # the recorded state may be outdated
 
 
 def decide(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
-    """The answer; its lock is the new state (the same object when nothing changed)."""
+    """Return the reply to a request. Its `lock` is the new state, or the same object if nothing changed."""
     if request.operation is Operation.ACQUIRE:
         return _acquire(lock, request, at)
     if request.operation is Operation.RENEW:
@@ -110,7 +113,7 @@ def is_stale(lock: Lock, request: LockRequest) -> bool:
 
 
 def granted(lock: Lock, request: LockRequest, at: LockContext, *, anew: bool) -> Lock:
-    """The lock with a lease for who asks, with a new token or the same."""
+    """Return the lock with a lease for the requester, under a new token if `new_token` is true."""
     expires_at = max(at.now + request.ttl_ms * NS_PER_MS, lock.expires_at)
     return msgspec.structs.replace(
         lock,
@@ -159,8 +162,11 @@ def _left_ms(end: int, now: int) -> int:
 
 
 class LockTable:
-    """All locks of one namespace of names. Bounded by `locks_max`: for another name a free lock is forgotten whose record refuses
-    nobody; where there is none the answer is `FULL`."""
+    """All locks of one namespace.
+
+    The table holds at most `locks_max` locks. To make room for a new name, it evicts a free lock whose record would not
+    refuse any request. If there is no such lock, the reply is `FULL`.
+    """
 
     def __init__(
         self,
@@ -171,8 +177,11 @@ class LockTable:
         settle_ms: int = 0,
         locks_max: int = LOCKS_MAX_DEFAULT,
     ) -> None:
-        """Make the table as it is after a start at `now`. `locks` come from the disk. `settle_ms` is above 0 where the disk may hold an old
-        state, or nothing any more; after that time every lease that it does not know has run out."""
+        """Create the table for a service that starts at `now`.
+
+        `locks` are the locks read from disk. `settle_ms` is positive if the disk may hold outdated state or has lost
+        it. After that time, every lease that the table does not know of has expired.
+        """
         self._locks = {
             lock.name: msgspec.structs.replace(lock, expires_at=now + lock.lease_ms * NS_PER_MS if lock.lease_ms else 0)
             for lock in locks
@@ -183,9 +192,10 @@ class LockTable:
         self.settled_at = now + max(longest, settle_ms) * NS_PER_MS
         self._is_old = settle_ms > 0
         self.locks_max = locks_max
-        self._before: dict[str, Lock] = {}  # what has changed, as it was
+        self._before: dict[str, Lock] = {}  # the previous state of each lock that has changed
 
     def moment(self, now: int) -> LockContext:
+        """Advance the table's clock to `now`, never backwards, and return the context for a decision."""
         self._now = max(self._now, now)
         is_in_doubt = self._is_old and self._now < self.settled_at
         return LockContext(
@@ -193,7 +203,7 @@ class LockTable:
         )
 
     def lock(self, name: str) -> Lock:
-        """The lock as it is recorded. If nothing is recorded, it has no owner."""
+        """Return the recorded lock, or a lock without an owner if there is no record."""
         return self._locks.get(name) or Lock(name=name)
 
     def handle(self, request: LockRequest, now: int) -> LockReply:
@@ -203,7 +213,7 @@ class LockTable:
         return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))
 
     def put(self, lock: Lock) -> bool:
-        """Takes what was decided. False: there is no room for it."""
+        """Store a lock's new state. Return False if the table has no room for it."""
         before = self.lock(lock.name)
         if lock == before:
             return True
@@ -215,7 +225,10 @@ class LockTable:
         return True
 
     def _forgets_one(self) -> bool:
-        """Tokens come from one counter, so its next ones are higher all the same."""
+        """Evict one free lock, and return whether there was one.
+
+        All tokens come from one counter, so future tokens of the evicted lock are still higher than its past ones.
+        """
         if self._now < self.settled_at:
             return False
         for lock in self._locks.values():
@@ -226,12 +239,12 @@ class LockTable:
         return False
 
     def take_changes(self) -> list[Lock]:
-        """Locks that have changed since this was last asked, each as it was before: for `undo`."""
+        """Return the previous state of each lock that has changed since the last call, for use with `undo`."""
         changed, self._before = self._before, {}
         return list(changed.values())
 
     def undo(self, before: Iterable[Lock]) -> None:
-        """What was decided did not get to the disk. Tokens that were given are not given again."""
+        """Restore the previous states after a failed write to disk. Tokens that were issued are not reused."""
         for lock in before:
             if lock.owner:
                 self._locks[lock.name] = lock
@@ -239,7 +252,7 @@ class LockTable:
                 self._locks.pop(lock.name, None)
 
     def out(self, now: int) -> int:
-        """How many leases are out."""
+        """Return the number of leases that are active at `now`."""
         at = max(now, self._now)
         return sum(lock.is_out(at) for lock in self._locks.values())
 
@@ -247,23 +260,26 @@ class LockTable:
         return len(self._locks)
 
 
-# The plain interface's decisions: `/lock`, `/unlock`, `/updatelock` with the fixed answers that small scripts expect. Pure.
-# It has locks of its own (another table), whose owner is a client's address or configured name and whose lease has one length for all.
-# Differences to the above: there is no token to show, so its owner may also update a lease that has run out, as long as nobody else has
-# taken it, and gets nothing while what is recorded is in doubt; and the taker of a lease that ran out is told so. It never arbitrates for
-# a cluster: there is no epoch by which an old side could be refused.
+# Decision logic of the plain interface: `/lock`, `/unlock` and `/updatelock`, with the fixed replies that small scripts
+# expect. It does no I/O either. It has a separate lock table, in which the owner is a client's address or configured
+# name and all leases have the same length. It differs from the interface above in these ways. There is no token, so an
+# owner may also update an expired lease as long as no other client has taken it, and gets no extension while the
+# recorded state is in doubt. A client that takes over an expired lease is informed of that. The interface never
+# arbitrates for a cluster, because it has no epoch by which to refuse an outdated partition.
 
 LEASE_MS_DEFAULT = 8_000
 
 
 class Wish(enum.Enum):
+    """An operation of the plain interface. The values are the URL paths."""
+
     LOCK = "lock"
     UNLOCK = "unlock"
     UPDATE = "updatelock"
 
 
 class PlainAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """What the script gets: HTTP status and text."""
+    """The HTTP status and text that a script receives."""
 
     status: int
     text: str
@@ -279,7 +295,7 @@ NO_ROOM = PlainAnswer(status=503, text="no room for another lock")
 
 
 def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: LockContext) -> tuple[PlainAnswer, Lock]:
-    """The word and the lock's new state (the same object when nothing changed)."""
+    """Return the answer and the lock's new state, which is the same object if nothing changed."""
     is_recorded = lock.lease_ms > 0  # not released
     is_mine = is_recorded and lock.owner == client
     ask = LockRequest(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
@@ -297,6 +313,6 @@ def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: LockCo
 
 
 def handle_plain(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> PlainAnswer:
-    """One request on a table."""
+    """Apply one request of the plain interface to `table`, and return the answer."""
     word, lock = _decide_plain(table.lock(name), wish, client, lease_ms, table.moment(now))
     return word if table.put(lock) else NO_ROOM

@@ -1,7 +1,9 @@
-"""The interface of the manager's parts: events come in through `handle(event, moment)`.
+"""The interface of the state machines (parts) that make up the manager. Each receives events through `handle(event,
+moment)`.
 
-A part names the events that it hears and the timers that it sets. `manager/router` has the parts in the order in which they hear an event.
-Besides events, a part may answer questions of other parts and take their orders, such as `Executor.stop_all`: those are plain methods.
+A part declares the events that it handles and the timers that it sets. `manager/router` lists the parts in the order in
+which they receive an event. A part may also offer queries and commands to other parts, such as `Executor.stop_all`.
+Those are plain methods.
 """
 
 from __future__ import annotations
@@ -19,23 +21,28 @@ from quorate.model.state.optional_parts import OptionalPart
 
 
 class Moment(msgspec.Struct, frozen=True):
-    """The time of an event, in BOOTTIME ns. It is all that the executor needs, which also runs on remote nodes."""
+    """The time of an event, in BOOTTIME ns. The executor, which also runs on remote nodes, needs no more context than
+    this.
+    """
 
     now: int
 
 
 class ClusterMoment(Moment, frozen=True):
-    """The time of an event, and the cluster as it is then. `wall`: the time of day in seconds, as the driver said it last. `state` has
-    the event's entry applied already. `name_of` gives the name of the node with an id."""
+    """The time of an event, and the state of the cluster at that time."""
 
-    wall: int
-    state: ReplicatedState
-    name_of: Callable[[int], str]
+    wall: int  # the wall-clock time in seconds, as last reported by the driver
+    state: ReplicatedState  # with the event's log entry already applied
+    name_of: Callable[[int], str]  # returns the name for a node ID
 
 
 class ManagerPart(ABC):
-    """A part of the manager. `EVENTS`: the classes of the events that it hears. `TIMERS`: how the names of its timers begin; it hears
-    `TimerFired` for these, and no other part does. With `OPTIONAL`, an exception disables that optional part and not the manager."""
+    """A part of the manager.
+
+    - `EVENTS` are the classes of the events that it receives.
+    - `TIMERS` are the prefixes of its timer names. Only this part receives `TimerFired` for those timers.
+    - If `OPTIONAL` is set, an exception disables only that optional part instead of the whole manager.
+    """
 
     EVENTS: ClassVar[tuple[type[ev.Routed], ...]] = ()
     TIMERS: ClassVar[tuple[str, ...]] = ()
@@ -43,4 +50,4 @@ class ManagerPart(ABC):
 
     @abstractmethod
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
-        """Take in one event. What is returned joins the manager's inner queue."""
+        """Handle one event. The returned outputs are added to the manager's internal queue."""

@@ -1,4 +1,9 @@
-"""What a slow operation waits for, in one sentence, by the facts that its node has collected. Where no rule fits, there is no sentence."""
+"""Explains in one message what a slow resource operation is waiting for.
+
+The input is a `WaitSample`: the states, system calls and sockets of the operation's processes, which its node sampled
+several times over a short window. `diagnose_wait` applies the rules in this module and returns None if none of them
+fits.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +22,22 @@ def _who(name: str, pid: int) -> Sentence:
 
 
 class WaitCause(msgspec.Struct, frozen=True):
-    """The reason why a process waits. `code` is that of what is at the end of the chain. `subject` is the same for all that wait for the
-    same thing."""
+    """The reason why a process waits."""
 
-    code: str
-    subject: tuple[str, ...]
-    said: Sentence
+    code: str  # The kind of wait at the end of the chain of waiting processes.
+    subject: tuple[str, ...]  # Equal for all processes that wait for the same thing.
+    said: Sentence  # The localized explanation.
 
     @classmethod
     def of(cls, code: str, process: ProcessSample, subject: str = "", /, **fields: Field) -> WaitCause:
-        """Make the cause with this code for a process. `subject` is what is waited for, or "" if it is about the process alone."""
+        """Create the cause with this code for a process. `subject` names what it waits for, or is "" if only the
+        process is involved.
+        """
         said = say(f"slowness.{code}", process=_who(process.name, process.pid), **fields)
         return cls(code, (code, subject or str(process.pid)), said)
 
     def behind(self, other: WaitCause | None) -> WaitCause:
-        """The other one waits, and this is why."""
+        """Return this cause, worded as the reason for the wait `other`."""
         return (
             self
             if other is None
@@ -39,30 +45,38 @@ class WaitCause(msgspec.Struct, frozen=True):
         )
 
     def and_full(self, places: tuple[str, ...]) -> WaitCause:
-        """Two facts. Whether one is the cause of the other is not known."""
+        """Return this cause with a note that these file systems are full. The message does not claim that the two facts
+        are related.
+        """
         return WaitCause("full", ("full", *places), say("slowness.and-full", what=self.said, places=", ".join(places)))
 
 
-# Follows an operation's processes from the first to the one whose wait explains the others, and finds what that one waits for.
-# A shell waits for its child, a reader for who writes into its pipe, a client for its server: these are followed. The last one is judged
-# by the rules for storage and network, and those here. Decided here: only what lasted for the whole look counts, and where the processes
-# wait for different things, nothing is said. Source: `man 5 proc`, and trials of each cause.
+# Follow the operation's processes from the main process to the one whose wait explains the others, and find what it
+# waits for.
+# A shell waits for its child, a reader for the writer of its pipe, and a client for its server. The last process of
+# that chain is checked against the rules here and those for storage and network. Only a wait that lasted for the whole
+# sampling window counts, and no cause is reported if the processes wait for different things. Source: `man 5 proc`, and
+# experiments with each cause.
 
-BUSY = 70  # percent of the time on a processor
-_FOLLOWED_MAX = 50  # one after the other; each process is judged once, however many wait for it
+BUSY = 70  # CPU time as a percentage of the window.
+_FOLLOWED_MAX = 50  # Each process is analyzed once, however many others wait for it.
 _WAITS = ("wait4", "waitid", "rt_sigsuspend", "rt_sigtimedwait", "pause")
-_BIRTHS = ("vfork", "clone", "clone3")  # a parent waits in there until its child has begun its program
+_BIRTHS = ("vfork", "clone", "clone3")  # A parent blocks in these until its child has started its program.
 
 
 def cause(look: WaitSample) -> WaitCause | None:
+    """Return what the sampled operation waits for, or None if no rule fits."""
     return _Judge(look).operation()
 
 
 def _without_idle_wait(process: ProcessSample) -> ProcessSample:
-    """Return the process without a wait that may be that of an idle thread, so that a sentence ends before it.
+    """Return the process without any wait that may belong to an idle thread, so that the explanation does not blame
+    that wait.
 
-    Nothing says which thread of a server has the request. Its main thread may sleep for ever, or wait for a child, a terminal or a control
-    connection, while a worker hangs. A wait for a disk, a file system or a lock is never idle, and is kept."""
+    It is not known which thread of a server handles the request. The main thread may sleep forever, or wait for a
+    child, a terminal or a control connection, while a worker hangs. A wait for a disk, a file system or a lock is never
+    idle, and is kept.
+    """
     is_server = process.part != "operation"
     if process.active_threads or (is_server and process.threads > 1):
         process = msgspec.structs.replace(process, sleeps_s=0)
@@ -74,6 +88,8 @@ def _without_idle_wait(process: ProcessSample) -> ProcessSample:
 
 
 class _Judge:
+    """Follows the chains of waiting processes in one sample."""
+
     def __init__(self, look: WaitSample) -> None:
         self._look = msgspec.structs.replace(look, processes=tuple(map(_without_idle_wait, look.processes)))
         self._known = {each.pid: each for each in self._look.processes}
@@ -87,7 +103,7 @@ class _Judge:
         if found is None or found.code in (
             "sleeps",
             "repeats",
-        ):  # then it waits for the service, which may wait for something itself
+        ):  # The agent is then waiting for the service, which may itself be waiting for something.
             of_service = self._service()
             if found is None or of_service is not None and of_service.subject != found.subject:
                 return found if of_service is None else of_service.behind(found)
@@ -96,6 +112,7 @@ class _Judge:
         return found
 
     def _service(self) -> WaitCause | None:
+        """Return the common cause of the service's own processes, ignoring those that only sleep."""
         own = [
             found
             for each in self._look.processes
@@ -104,28 +121,29 @@ class _Judge:
         return _only([each for each in own if each.code != "sleeps"])
 
     def _follow(self, process: ProcessSample, depth: int) -> WaitCause | None:
+        """Return the process's own cause, or else that of the processes it waits for."""
         if process.pid not in self._judged and depth <= _FOLLOWED_MAX:
-            self._judged[process.pid] = None  # for those that wait for each other in a circle
+            self._judged[process.pid] = None  # Stops the recursion if processes wait for each other.
             self._judged[process.pid] = self._alone(process) or self._behind(process, depth + 1)
         return self._judged.get(process.pid)
 
     def _behind(self, process: ProcessSample, depth: int) -> WaitCause | None:
-        """What it waits for is another process."""
+        """Return the cause for a process that waits for other processes."""
         if process.sockets:
             return self._served(process, depth)
         awaited = list(self._awaited(process))
         causes = [cause for each in awaited if (cause := self._follow(each, depth)) is not None]
         if any(each.code == "sleeps" for each in causes) and any(self._is_riddle(each, depth) for each in awaited):
-            return None  # the one that sleeps may only watch over the time of the other
+            return None  # The sleeping process may only be a timeout for the other one.
         return _only(causes) if causes or len(awaited) != 1 else _idle(process, awaited[0])
 
     def _is_riddle(self, process: ProcessSample, depth: int) -> bool:
-        """Nobody knows what it waits for, and it is no server that the agent has started."""
+        """Return whether the process waits for something unknown and is not a server that the agent has started."""
         is_server = process.part == "service" or any(each.state == "listening" for each in process.sockets)
         return not is_server and self._follow(process, depth) is None
 
     def _alone(self, process: ProcessSample) -> WaitCause | None:
-        """What can be said of it without the others."""
+        """Return the cause that follows from this process alone, without looking at others."""
         states = set(process.states)
         if "-" in states:
             return None
@@ -141,7 +159,7 @@ class _Judge:
             return _storage_cause(process, self._look)
         if (
             not process.states.endswith("S") or process.states.count("S") < len(process.states) - 1
-        ):  # a client wakes up now and then
+        ):  # A client wakes up occasionally.
             return None
         if process.has_waiting_title:
             return WaitCause.of("database-lock", process)
@@ -155,25 +173,29 @@ class _Judge:
         return _asleep(process) or alone(process)
 
     def _awaited(self, process: ProcessSample) -> Iterator[ProcessSample]:
+        """Yield the processes that this one waits for: those in its `ends`, or else its children."""
         if process.ends:
             yield from (self._known[each] for each in process.ends if each in self._known)
         elif process.call in (*_WAITS, *_BIRTHS):
             yield from (each for each in self._look.processes if each.parent == process.pid and "-" not in each.states)
 
     def _served(self, process: ProcessSample, depth: int) -> WaitCause | None:
-        """The cause if a process waits to be served by another process of this machine, or by another machine."""
+        """Return the cause for a process that waits for a server, on this machine or on another."""
         servers = [self._known[end] for socket in _conversations(process) for end in socket.ends if end in self._known]
         causes = [found for each in servers if (found := self._follow(each, depth)) is not None]
-        if len(causes) < len(servers):  # The one that sleeps may be the idle parent of workers that share its socket.
+        # A sleeping server may be the idle parent of workers that share its socket.
+        if len(causes) < len(servers):
             causes = [found for found in causes if found.code != "sleeps"]
         behind = _only(causes)
         answer = _network_cause(process, servers)
         return answer if behind is None or answer is None else behind.behind(answer)
 
     def _work(self) -> WaitCause | None:
-        """The cause for an agent that starts one program after the other: none of them lasts for the whole look."""
+        """Return the cause for an agent that runs one short program after another, none of which lasts for the whole
+        window.
+        """
         first = self._known[self._look.first]
-        moments = len(first.states)  # of one that was found at the end of a socket first, not all moments are known
+        moments = len(first.states)  # A process that was first found as a socket's peer has fewer samples.
         own = [each for each in self._look.processes if each.part == "operation" and len(each.states) == moments]
         window = max(1, self._look.window_ms)
         ran, waited = sum(each.ran_ms for each in own), sum(each.waited_ms for each in own)
@@ -196,12 +218,12 @@ class _Judge:
 
 
 def _only(found: list[WaitCause]) -> WaitCause | None:
-    """The first, if all say the same."""
+    """Return the first cause if all have the same subject, otherwise None."""
     return found[0] if len({each.subject for each in found}) == 1 else None
 
 
 def _idle(process: ProcessSample, awaited: ProcessSample) -> WaitCause | None:
-    """The cause for a process that waits for another, which itself waits for work."""
+    """Return the cause for a process that waits for another one that is itself idle."""
     if awaited.states.strip("S"):
         return None
     if process.call not in _WAITS and process.ends:
@@ -213,9 +235,9 @@ def _named(process: Named) -> Said:
     return _who(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
 
 
-# Who waits for a disk, a file system or memory: by the file of its system call, and the functions of the kernel in which it stands.
-# Names of functions change with the kernel. So they only choose between sentences, or forbid one; none is made without a file, a device
-# or a mount that the kernel names, but for memory.
+# Waits for a disk, a file system or memory, identified by the file in the system call and by the kernel stack.
+# Kernel function names change between versions, so they are used only to choose between messages or to suppress one.
+# Except for memory, no message is produced without a file, device or mount that the kernel names.
 
 _OWN_LIMIT = (
     "mem_cgroup_oom_synchronize",
@@ -226,16 +248,16 @@ _OWN_LIMIT = (
 _NO_MEMORY = ("throttle_direct_reclaim", "try_to_free_pages", "__alloc_pages_direct_compact", "oom_killer_disable")
 _SWAPPED = ("do_swap_page", "swap_readpage", "swap_read_folio")
 _READ_WHILE_RUNNING = ("filemap_fault", "__do_fault")
-# a lock in the kernel: not the disk itself
+# These wait for a kernel lock, not for the disk itself.
 _HELD_BY_OTHERS = ("rwsem_", "__mutex_lock", "mutex_lock", "percpu_rwsem_wait", "__percpu_down_read")
-_NO_WRITES = ("percpu_rwsem_wait", "__percpu_down_read")  # of a file system, while it is frozen
+_NO_WRITES = ("percpu_rwsem_wait", "__percpu_down_read")  # Writers block here while a file system is frozen.
 _NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "ocfs2", "gfs2", "9p")
 _FOR_FILES = ("fuse_", "request_wait_answer")
 _FILLING = ("wait_for_partner", "fifo_open")
 
 
 def _storage_cause(process: ProcessSample, look: WaitSample) -> WaitCause | None:
-    """What a process in state D waits for, or None if no rule fits."""
+    """Return what a process in state D (uninterruptible sleep) waits for, or None if no rule fits."""
     if _stands_in(process, *_OWN_LIMIT):
         return WaitCause.of("no-memory-in-group", process, "memory")
     if _stands_in(process, *_SWAPPED):
@@ -252,7 +274,9 @@ def _storage_cause(process: ProcessSample, look: WaitSample) -> WaitCause | None
 
 
 def _asleep(process: ProcessSample) -> WaitCause | None:
-    """What file or file system a process in state S waits for, or None. Some file systems let it sleep in that state."""
+    """Return the file or file system that a process in state S waits for, or None. Some file systems block in that
+    state.
+    """
     if process.call in ("mount", "umount2"):
         return _mounting(process)
     if not process.file.startswith("/"):
@@ -294,7 +318,7 @@ def _of_file_system(process: ProcessSample) -> WaitCause | None:
 def _of_device(process: ProcessSample, look: WaitSample) -> WaitCause | None:
     assert process.place is not None
     device = look.devices.get(process.place.device)
-    if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # the path led elsewhere
+    if device is None or _stands_in(process, "fuse_", "nfs", "rpc_"):  # The path led to another file system.
         return None
     about = {"device": device.name, "file": process.file}
     if device.is_suspended:
@@ -305,27 +329,29 @@ def _of_device(process: ProcessSample, look: WaitSample) -> WaitCause | None:
 
 
 def _stands_in(process: ProcessSample, *names: str) -> bool:
+    """Return whether a function on the process's kernel stack begins with one of `names`."""
     return any(function.startswith(names) for function in process.functions)
 
 
-# Who waits for another program: on another machine, or on this one.
-# That a peer is dead is never said: it is silent, or does not answer. Where a process waits for several peers, nothing is said.
+# Waits for another program, on this machine or on another.
+# A message never claims that a peer is dead, only that it is silent or does not answer. No cause is reported for a
+# process that waits for several peers.
 
 _SENDS = ("write", "writev", "sendto", "sendmsg", "sendfile")
 _NAMES = (":53", ":853")
 
 
 def alone(process: ProcessSample) -> WaitCause | None:
-    """What has no process of this machine at its other end."""
+    """Return the network cause for a process whose sockets have no local process at the other end."""
     sockets = _conversations(process)
     return None if any(each.ends for each in sockets) else _network_cause(process, ())
 
 
 def _network_cause(process: ProcessSample, servers: Sequence[ProcessSample]) -> WaitCause | None:
-    """The peer that a process waits for, as a cause, or None. `servers` are the processes of this machine at the other end."""
+    """Return the peer that a process waits for as a cause, or None. `servers` are the local processes at the other end."""
     sockets = _conversations(process)
     if any(each.state == "listening" for each in process.sockets):
-        return None  # it waits for its clients
+        return None  # It is waiting for its clients.
     asked = [each for each in sockets if each.kind in ("udp", "tcp") and each.peer.endswith(_NAMES)]
     if asked and len(asked) == len(sockets):
         peers = _peers(asked)
@@ -356,7 +382,7 @@ def _of_open(process: ProcessSample, socket: Socket, servers: Sequence[ProcessSa
 
 
 def _conversations(process: ProcessSample) -> list[Socket]:
-    """The sockets by which a process talks to others, without those that a program has with itself."""
+    """Return the sockets that connect the process to others, excluding connections to itself."""
     others = [
         each
         for each in process.sockets
@@ -369,10 +395,12 @@ def _peers(sockets: Sequence[Socket]) -> str:
     return ", ".join(dict.fromkeys(each.peer for each in sockets))
 
 
-# Whether a service is only slow: its clients have answers, and what its monitor waited for is no fault of the service.
-# A disk that has stopped is one, though the service may go on answering from its memory: another node can serve, this one cannot.
+# Decide whether a service is merely slow: it still answers its clients, and its monitor waited for something that is
+# not a service failure.
+# Stalled storage is a failure even if the service keeps answering from memory, because another node could serve and
+# this one cannot.
 
-ANSWERED_MS = 5_000  # not longer ago
+ANSWERED_MS = 5_000  # The service must have answered a client within this time.
 OPTION, TELL = "on-slow", "tell"
 _SLOW = frozenset(
     {
@@ -393,6 +421,7 @@ _STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-froz
 
 
 def is_alive(look: WaitSample, found: WaitCause) -> bool:
+    """Return whether the service is slow but working, given the cause of its monitor's wait."""
     if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
         return False
     waiting = [
@@ -404,5 +433,5 @@ def is_alive(look: WaitSample, found: WaitCause) -> bool:
 
 
 def only_tells(cib: Cib, resource: str) -> bool:
-    """Whether a resource has `on-slow=tell`: by its own configuration, its template, what it is in, or the defaults of all."""
+    """Return whether the resource has `on-slow=tell`, set on itself, its template, a parent or the resource defaults."""
     return find_meta(cib, resource, OPTION) == TELL

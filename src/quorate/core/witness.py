@@ -1,20 +1,24 @@
 """The witness's decisions for one cluster: which side goes on, and whose power is cut. Pure; the grant itself is a lock of `core/locks`.
 The service is `quorate.arbiter_servers.witness`.
 
-It knows of the cluster what its nodes wrote, who contends, whose power is to be cut.
+The witness is a tie-breaker service outside the cluster (`quorate.third_party.witness`). This module is pure logic. The
+*grant*, the permission to continue, is a lock in `core/locks`. All that the witness knows about the cluster is what the
+nodes report, which partitions (`Side`) contend, and which nodes are to be powered off.
 
 Rules:
-* A contest begins with the first side that asks while nobody holds the grant, and ends when every node that is heard is of a
-  side that has asked, or after `settle_ns`. Then the best side (`better`) may take the grant, and only that one, for another
-  `settle_ns`. A better side that is heard but does not ask is not waited for any longer.
-* The power of a loser is cut when the grant is given, or extended, to a side without it: a node that wrote, in this boot, that it
-  was in the cluster (with others, or serving), and did not leave cleanly. Not a node that was never heard: nothing is known of it.
-  One that has lately written that it is with the holder, and did not contend, may be joining that side: it is given until the next
-  extension. Once for each boot; a cut that failed is tried again while that side holds the grant.
-* A node may ask for another's power to be cut if its side holds the grant; while nobody does, if the witness has settled and
-  the node's side has the target in it (a member that misbehaves) or is more than half of the cluster. So of two sides that
-  shoot at each other one is refused.
-* A target cut just now, of which nobody has heard since, is not cut again.
+
+* A contest begins when the first partition asks while nobody holds the grant. It ends when every reporting node belongs
+  to a partition that has asked, or after `settle_ns`. Then only the best partition (`rank_partitions`) may take the
+  grant, for another `settle_ns`. The witness does not wait longer for a better partition that reports but does not ask.
+* A losing node is powered off when the grant is given or extended to a partition without it. This applies to a node
+  that reported during its current boot that it was in the cluster (with other nodes, or running resources), and that
+  did not leave cleanly. A node that never reported is left alone, because nothing is known about it. A node that
+  recently reported being with the holder, and did not contend, may be joining that partition, and gets until the next
+  extension. A node is powered off once per boot; a failed attempt is retried while that partition holds the grant.
+* A node may ask for another to be powered off if its partition holds the grant. While nobody holds it, the witness must
+  be past its start-up wait, and the node's partition must either contain the target (a misbehaving member) or be more
+  than half of the cluster. So if two partitions try to fence each other, one is refused.
+* A target that was just powered off, and has not been heard from since, is not powered off again.
 """
 
 from __future__ import annotations
@@ -30,34 +34,36 @@ JUST_NS = 30 * SECOND
 
 
 class Cut(msgspec.Struct, frozen=True, kw_only=True):
-    """Take the node's power. `boot_id`: of the boot that is meant, "" unknown. `why`: one sentence, for the record."""
+    """An order to power off a node."""
 
     node: str
-    boot_id: str
-    why: Said
+    boot_id: str  # The boot that is meant, or "" if unknown.
+    why: Said  # One sentence for the record.
 
 
 class ContestResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of a contest for the side that asks. `wins` is None if it is not decided before `at`."""
+    """The outcome of a contest for the partition that asks."""
 
-    wins: bool | None
-    at: int = 0
+    wins: bool | None  # None if the contest is still open.
+    at: int = 0  # The deadline of an open contest.
     why: Said = ""
 
 
 class Permission(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to whether a node's power may be cut. `done`: it is cut already. `why` is one sentence."""
+    """The answer to a request to power off a node."""
 
     may: bool
-    done: bool = False
-    why: Said = ""
+    done: bool = False  # The node is already off.
+    why: Said = ""  # One sentence.
 
 
 class _Node(msgspec.Struct):
+    """A node's last report, and the time at which it arrived."""
+
     state: NodeState
     at: int
-    was_member: bool = False  # in this boot, since it left cleanly
-    has_lost: bool = False  # a contest, since it wrote this
+    was_member: bool = False  # It has been in the cluster during this boot, and since it last left cleanly.
+    has_lost: bool = False  # It has lost a contest since this report.
 
 
 class _Contest(msgspec.Struct):
@@ -73,9 +79,13 @@ class _Grant(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Witness:
+    """The witness's state for one cluster."""
+
     def __init__(self, nodes: tuple[str, ...], *, settle_ns: int, silent_ns: int, cuts: bool = True) -> None:
-        """Begin with nothing known of the nodes. What is older than `silent_ns` is not known any more. `cuts`: losers are cut without being
-        asked for."""
+        """Start with no knowledge of the nodes.
+
+        Reports older than `silent_ns` are stale. With `cuts`, losing nodes are powered off without a request.
+        """
         self.nodes = nodes
         self._settle_ns = settle_ns
         self._silent_ns = silent_ns
@@ -83,20 +93,22 @@ class Witness:
         self._known: dict[str, _Node] = {}
         self._contest: _Contest | None = None
         self._grant: _Grant | None = None
-        self._cut: dict[str, tuple[str, int]] = {}  # node -> boot that was cut for certain, and when
-        self._cutting: set[str] = set()
+        self._cut: dict[str, tuple[str, int]] = {}  # By node: the boot that is confirmed off, and the time.
+        self._cutting: set[str] = set()  # Nodes whose power-off is in flight.
 
     def report(self, state: NodeState, now: int) -> None:
-        """`state.node` is one of the cluster's."""
+        """Record a node's report. `state.node` must belong to this cluster."""
         former = self._known.get(state.node)
         was_member = len(state.members) > 1 or state.serves > 0
         if former is not None and former.state.boot_id == state.boot_id and not former.state.leaving:
             was_member = was_member or former.was_member
         self._known[state.node] = _Node(state, now, was_member)
         for name in {state.node, *state.members}:
-            self._cut.pop(name, None)  # it lives: a new boot, or the switch lied; either way it is not known to be off
+            # It is alive, so it has rebooted or the fence device was wrong. Either way it is not known to be off.
+            self._cut.pop(name, None)
 
     def fresh(self, now: int) -> dict[str, NodeState]:
+        """Return the reports that are not stale, by node."""
         return {name: known.state for name, known in sorted(self._known.items()) if now - known.at <= self._silent_ns}
 
     def heard_at(self, node: str) -> int | None:
@@ -104,7 +116,7 @@ class Witness:
         return known.at if known else None
 
     def enter(self, side: Side, now: int) -> None:
-        """The side asks for a grant that nobody has."""
+        """Register a partition that asks for the grant while nobody holds it."""
         contest = self._contest
         if contest is None or (contest.winner and now - contest.decided_at > self._settle_ns):
             contest = self._contest = _Contest(opened_at=now, sides={})
@@ -112,6 +124,7 @@ class Witness:
             contest.sides[side.holder] = side
 
     def outcome(self, holder: str, now: int) -> ContestResult:
+        """Return the contest's result for the partition led by `holder`, deciding the contest if it is due."""
         contest = self._contest
         if contest is None:
             return ContestResult(wins=False, why=say("witness.no-contest"))
@@ -131,7 +144,7 @@ class Witness:
         return all(rivals(side, fresh) <= asking for side in contest.sides.values())
 
     def granted(self, side: Side, until: int, now: int) -> tuple[Cut, ...]:
-        """The lock gave or extended the grant. Whose power is to be cut now."""
+        """Record that the lock has given or extended the grant. Return the nodes to power off now."""
         self._grant = _Grant(side=side, until=until)
         contest, self._contest = self._contest, None
         if not self._cuts:
@@ -166,7 +179,9 @@ class Witness:
         return found
 
     def may_cut(self, by: str, target: str, now: int, *, is_settled: bool) -> Permission:
-        """Whether the node `by` may have the target's power cut."""
+        """Return whether the node `by` may have the target powered off. `is_settled` means that the witness is past its
+        start-up wait.
+        """
         if target == by:
             return Permission(may=False, why=say("witness.own-power"))
         if self.is_cut(target, now):
@@ -189,15 +204,18 @@ class Witness:
         return Permission(may=False, why=say("witness.no-grant", node=by))
 
     def begin_cut(self, node: str) -> bool:
-        """Note that the cut of a node's power begins. Returns False if it is under way already."""
+        """Record that a node's power-off begins. Return False if one is already in flight."""
         if node in self._cutting:
             return False
         self._cutting.add(node)
         return True
 
     def cut_ended(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
-        """Note that the cut of a node's power has ended. `is_off`: the device has confirmed. A failed one is tried again with the next
-        extension of the grant."""
+        """Record that a node's power-off has finished.
+
+        `is_off` means that the fence device confirmed it. A failed attempt is retried at the next extension of the
+        grant.
+        """
         self._cutting.discard(node)
         known = self._known.get(node)
         if is_off and (known is None or known.state.boot_id == boot_id or not boot_id):
@@ -206,7 +224,9 @@ class Witness:
                 known.was_member = False
 
     def is_cut(self, node: str, now: int) -> bool:
-        """Just now, and nobody has heard of it since: asked for again, it need not be done again."""
+        """Return whether the node was powered off recently and has not been heard from since, so that it need not be
+        powered off again.
+        """
         _, at = self._cut.get(node, ("", 0))
         return node in self._cut and now - at <= JUST_NS
 
@@ -216,31 +236,31 @@ class Witness:
 
     @property
     def side(self) -> Side | None:
-        """The side that was granted last."""
+        """The partition that was granted last, or None."""
         return self._grant.side if self._grant else None
 
 
-# Which of several sides goes on, as a pure function of what the nodes have written.
-# A side is a DC and the members that it names. Better is, in this order: more nodes; more of its nodes' own cards with a carrier (a node
-# whose cables are out is ill); serving something; the one whose names come first. Only what was written lately counts: of a node that is
-# silent nothing is known.
-# Not decided here: exclusivity. That is the lock's (`core/locks`): whatever is preferred, only one side is granted.
+# Ranking of partitions, as a pure function of the nodes' reports.
+# A partition is a DC and the members that it names. The criteria are, in order: more nodes; fewer NICs without carrier
+# (a node whose cables are unplugged is unhealthy); running any resource; the names that sort first. Only recent reports
+# count, because nothing is known about a silent node.
+# Exclusivity is not decided here. The lock (`core/locks`) ensures that only one partition gets the grant, whichever is
+# preferred.
 
 
 class NodeState(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node writes of itself. `members`: the nodes of its view, itself among them. `serves`: how many resources run on it.
-    `faulty_links`: heartbeat paths whose own card has no carrier. `leaving`: it stops cleanly, and has emptied itself."""
+    """A node's report about itself."""
 
     node: str
     boot_id: str
-    members: tuple[str, ...]
-    serves: int = 0
-    faulty_links: int = 0
-    leaving: bool = False
+    members: tuple[str, ...]  # The nodes in its membership view, including itself.
+    serves: int = 0  # The number of resources that run on it.
+    faulty_links: int = 0  # The number of heartbeat links whose local NIC has no carrier.
+    leaving: bool = False  # It is shutting down cleanly and has stopped its resources.
 
 
 class Side(msgspec.Struct, frozen=True, kw_only=True):
-    """`members` has `holder` among them."""
+    """A partition. `holder` is its DC, and is one of the `members`."""
 
     holder: str
     members: tuple[str, ...]
@@ -250,12 +270,12 @@ Rank = tuple[int, int, int, tuple[str, ...]]
 
 
 def better(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
-    """The best first. `fresh`: the states that count, by node."""
+    """Return the partitions, best first. `fresh` has the recent reports by node."""
     return sorted(sides, key=lambda side: _rank(side, fresh))
 
 
 def _rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
-    """The lowest is the best."""
+    """Return the partition's sort key. The lowest is the best."""
     known = [fresh[name] for name in side.members if name in fresh]
     faulty = sum(state.faulty_links for state in known)
     serves = any(state.serves for state in known)
@@ -263,5 +283,5 @@ def _rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
 
 
 def rivals(side: Side, fresh: Mapping[str, NodeState]) -> frozenset[str]:
-    """Nodes that are heard, stay, and are not of this side: they may want to go on as well."""
+    """Return the reporting nodes outside this partition that are not leaving, and so may want to continue too."""
     return frozenset(name for name, state in fresh.items() if name not in side.members and not state.leaving)

@@ -1,1 +1,3 @@
-"""What touches the machine: sockets, serial lines, processes, disks, and the daemons that drive the core with them."""
+"""The code that does I/O on the machine: sockets, serial lines, processes, disks, and the daemons that connect them to
+`core`.
+"""

@@ -1,6 +1,7 @@
-"""The users of this machine, also those of a directory service: who is gone, and of whom nobody can say anything at present.
+"""Looks up this machine's users, including those from a directory service.
 
-Python's `pwd` does not tell these two apart. All of this may take as long as the directory service does.
+Unlike Python's `pwd`, it distinguishes a user who does not exist from a lookup that cannot be answered at present.
+Every call may block for as long as the directory service takes.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import os
 
 from quorate.base import kernel
 
-_ROOM = 64 * 1024  # for an entry
+_ROOM = 64 * 1024  # For one passwd entry.
 
 
 class Gone(Exception):
@@ -37,7 +38,7 @@ class _Passwd(ctypes.Structure):
 
 
 def groups_of(user: str) -> tuple[str, ...]:
-    """The names of a user's groups. Raises Gone, Silent."""
+    """Return the names of a user's groups. Raises NoSuchUser, DirectoryUnavailable."""
     if "\0" in user:
         raise Gone
     _, group = _found("getpwnam_r", ctypes.c_char_p(os.fsencode(user)))
@@ -45,7 +46,7 @@ def groups_of(user: str) -> tuple[str, ...]:
 
 
 def name_of(uid: int) -> str:
-    """The name of the user with this number. Raises Gone, Silent."""
+    """Return the name of the user with this UID. Raises NoSuchUser, DirectoryUnavailable."""
     return _found("getpwuid_r", ctypes.c_uint32(uid))[0]
 
 
@@ -57,7 +58,10 @@ def group_name(id: int) -> str | None:
 
 
 def _found(function: str, key: ctypes.c_char_p | ctypes.c_uint32) -> tuple[str, int]:
-    """Look a user up, and return the name and group of the entry. POSIX: no error and no entry, if there is none."""
+    """Call the libc lookup `function`, and return the user's name and primary GID.
+
+    According to POSIX, a missing user gives neither an entry nor an error.
+    """
     entry, result, room = _Passwd(), ctypes.POINTER(_Passwd)(), ctypes.create_string_buffer(_ROOM)
     ask = getattr(ctypes.CDLL(None), function)
     problem = ask(key, ctypes.byref(entry), room, ctypes.c_size_t(_ROOM), ctypes.byref(result))

@@ -1,8 +1,9 @@
-"""The machine's clocks and its identity for this boot.
+"""The machine's clocks, time zone and boot ID.
 
-A container or a node in a PID namespace that is killed and started again is a new boot although the kernel goes on:
-inside such a namespace the start of its process 1 is part of the boot id, unless an id of its own is mounted there.
-`QUORATE_BOOT_ID` names one by hand, for several nodes on one machine without namespaces.
+If a container, or a node in a PID namespace, is killed and restarted, that counts as a new boot although the kernel
+keeps running. In such a namespace the start time of PID 1 is therefore part of the boot ID, unless the namespace has
+its own boot ID mounted. `QUORATE_BOOT_ID` sets the ID manually, for running several nodes on one machine without
+namespaces.
 """
 
 from __future__ import annotations
@@ -19,17 +20,17 @@ _INITIAL_PID_NAMESPACE = 0xEFFFFFFC  # include/linux/proc_ns.h: PROC_PID_INIT_IN
 
 
 def now() -> int:
-    """BOOTTIME in nanoseconds: the one clock of the core."""
+    """Return CLOCK_BOOTTIME in nanoseconds. It is the only clock that the core uses."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
 def wall() -> int:
-    """Wall-clock seconds, for display and rules with dates."""
+    """Return the wall-clock time in seconds, for display and for date-based rules."""
     return int(time.time())
 
 
 def zone() -> Zone:
-    """This machine's time zone, by TZ and /etc/localtime. Who changes the file need not restart anything."""
+    """Return the machine's time zone, from TZ and /etc/localtime. A change of the file takes effect without a restart."""
     try:
         status = os.stat(LOCAL_FILE)
         version = (status.st_ino, status.st_mtime_ns)
@@ -63,12 +64,12 @@ def boot_id() -> str:
 
 
 def in_own_pid_namespace() -> bool:
-    """Whether this node is a container or a namespace of a larger machine."""
+    """Return whether this node runs in a container or another PID namespace of a larger machine."""
     return _pid_namespace() != _INITIAL_PID_NAMESPACE
 
 
 def _has_id_of_its_own() -> bool:
-    """Whether whoever made the namespace has mounted a boot id over the kernel's."""
+    """Return whether the creator of the namespace has mounted a boot ID over the kernel's."""
     return any(line.split(" ")[4] == _BOOT_ID for line in kernel.read_lines("/proc/self/mountinfo"))
 
 

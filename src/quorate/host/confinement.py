@@ -1,8 +1,14 @@
-"""A process that faces a network enters its SELinux domain or AppArmor profile, by itself and for good.
+"""Lets a network-facing process enter its SELinux domain or AppArmor profile, by itself and irreversibly.
 
-Forks and programs do it alike: when they have opened their sockets, and before they read from them. So the supervisor, the manager and all
-agents stay unconfined. A fork goes first, and tries there what the process needs with these settings. If anything is denied, the process
-stays outside and works on: a policy never keeps a node from running (docs/decisions/0430-processes-confine-themselves.md).
+Forked processes and separate programs do this the same way: after they have opened their sockets, and before they read
+from them. The supervisor, the manager and all agents therefore stay unconfined.
+
+A forked child first enters the confinement as a trial, and tests everything that the process needs with the current
+settings. If anything is denied, the process stays unconfined and continues, so a policy never keeps a node from running
+(docs/decisions/0430-processes-confine-themselves.md).
+
+In this file, `module` is the Linux security module (SELinux or AppArmor), and a `Need` is a path that the process must
+be able to use.
 """
 
 from __future__ import annotations
@@ -30,20 +36,22 @@ from . import clock, realtime
 from .log import STANDARD_ERROR, Log
 
 TRIAL_SECONDS = 30.0
-_THREADS_NS = 5 * SECOND  # a thread that Python has joined needs a moment more to leave the kernel
+_THREADS_NS = 5 * SECOND  # a thread that Python has joined takes a moment longer to disappear from the kernel
 _RUN_TYPE = b":quorate_run_t:"
 _TRIED = "engine-counter.trial"
 _ANSWER_BYTES = 16 * 1024
 
 
 def is_wanted() -> bool:
-    """Whether `enter` will try."""
+    """Return whether `enter` will try to confine this process."""
     return bool(confinement.active(_text)) and _objection() is None
 
 
 def enter(role: str, needs: Iterable[Need]) -> str:
-    """Enter the SELinux domain or the AppArmor profile of a role. Call it while this process has one thread. Returns a sentence for the log
-    if a policy is loaded and cannot be used, else ""."""
+    """Enter the SELinux domain or the AppArmor profile of a role. The process must have only one thread.
+
+    Return a log message if a policy is loaded but cannot be used, and "" otherwise.
+    """
     module = confinement.active(_text)
     if not module:
         return ""
@@ -60,24 +68,28 @@ def enter(role: str, needs: Iterable[Need]) -> str:
 
 
 def enter_and_tell(role: str, needs: Iterable[Need], log: Log) -> None:
-    """Enter the confinement, and log it if that is not possible. For the processes of a node, which also need their log."""
+    """Enter the confinement, and log a warning if that fails. This is for a node's processes, which also need access to
+    their log file.
+    """
     own = () if log.file is None else (Need("log", _path_of(log.file), log.file),)
     if told := enter(role, (*needs, *own)):
         log.write("warning", "unconfined", {"what": told})
 
 
 def _needs_of_all() -> Iterator[Need]:
-    for module in (os, msgspec, confinement):  # the standard library, the packages and quorate may lie in three places
+    # the standard library, third-party packages and quorate may be in three different directories
+    for module in (os, msgspec, confinement):
         yield Need("code", module.__file__ or os.devnull)
     yield Need("log", _path_of(STANDARD_ERROR), STANDARD_ERROR)
 
 
 def _objection() -> Unconfined | None:
+    """Return the reason not to try confinement at all, or None."""
     if os.path.exists(confinement.OFF_FILE):
         return Unconfined("off")
     return (
         Unconfined("container") if clock.in_own_pid_namespace() else None
-    )  # the machine's policy knows nothing of its files
+    )  # the host's policy does not know the container's files
 
 
 def _wait_for_threads() -> Unconfined | None:
@@ -113,13 +125,16 @@ def _change(module: str, role: str) -> Unconfined | None:
 
 
 def _keep(outside: Unconfined) -> None:
-    """Keep the reason why this process is unconfined for the doctor, as long as this process lives. It needs no directory in which the
-    process may write."""
-    with contextlib.suppress(OSError):  # the doctor then tells it without the reason
+    """Record why this process is unconfined, for the diagnostics of `quorate doctor`.
+
+    The reason is kept in a memfd for the life of the process, so no writable directory is needed.
+    """
+    with contextlib.suppress(OSError):  # `quorate doctor` then reports the process without the reason
         os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(outside))
 
 
 def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
+    """Test the confinement in a forked child. Return the reason to stay unconfined, or None if the trial passed."""
     try:
         ours, theirs = socket.socketpair()
         with ours:
@@ -133,7 +148,7 @@ def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None
             waiting = select.poll()
             waiting.register(ours, select.POLLIN)
             if not waiting.poll(TRIAL_SECONDS * 1000):
-                os.kill(process, signal.SIGKILL)  # it is not waited for: it may hang on a disk
+                os.kill(process, signal.SIGKILL)  # do not wait for it: it may be stuck in disk I/O
                 return Unconfined("failed", error=f"the trial of the policy has not ended in {TRIAL_SECONDS:.0f} s")
             answer = ours.recv(_ANSWER_BYTES)
         os.waitpid(process, 0)
@@ -144,7 +159,10 @@ def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None
 
 
 def _tried(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
-    """Try the confinement in a forked process, and return what speaks against it. What fails outside as well is not the policy's fault."""
+    """Enter the confinement in the forked child, and return the reason against it, or None.
+
+    Needs that are denied even without confinement are ignored, because the policy is not their cause.
+    """
     realtime.name_process(confinement.TRIAL_NAME)
     possible = [Need(need.use, _real(need.path), need.descriptor) for need in needs]
     pairs = [(need, real) for need, real in zip(needs, possible, strict=True) if not _is_denied(need, "")]
@@ -160,18 +178,21 @@ def _tried(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None
 
 
 def _is_denied(need: Need, module: str) -> bool:
-    """Whether this process is denied something that it needs. `module`: the one that confines this process; "": none does."""
+    """Return whether this process is denied something that it needs. `module` is the security module that confines it,
+    or "" for none.
+    """
     try:
         if need.descriptor is not None:
             os.write(need.descriptor, b"")
         if need.use in ("read", "code"):
             os.close(os.open(need.path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY))
         elif need.use == "log" and need.descriptor != STANDARD_ERROR and os.geteuid() == 0:
-            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NONBLOCK | os.O_NOCTTY  # as after a rotation
+            # the same flags as after a log rotation
+            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NONBLOCK | os.O_NOCTTY
             os.close(os.open(need.path, flags, 0o640))
-        elif need.use == "device":  # to open a serial line would change its signals
+        elif need.use == "device":  # opening a serial line would change its control signals
             return os.path.exists(need.path) and not os.access(need.path, os.R_OK | os.W_OK)
-        elif need.use == "run":  # its sockets may come later
+        elif need.use == "run":  # the sockets in it may not exist yet
             os.listdir(need.path)
             return module == SELINUX and _RUN_TYPE not in os.getxattr(need.path, "security.selinux")
         elif need.use in ("state", "store") and need.descriptor is None:
@@ -179,12 +200,12 @@ def _is_denied(need: Need, module: str) -> bool:
     except PermissionError:
         return True
     except OSError:
-        return False  # no policy's doing: a missing file, a full disk
+        return False  # not caused by the policy: a missing file or a full disk, for example
     return False
 
 
 def _write_in(directory: Path, has_all: bool) -> None:
-    """Try to write in a directory. `has_all`: every file there is this process's."""
+    """Try to write in a directory. With `owns_all_files`, also open every file in it for writing."""
     atomic_file.write(directory / _TRIED, b"", 0o600, durable=False)
     (directory / _TRIED).unlink()
     for each in directory.iterdir() if has_all else ():
@@ -193,7 +214,7 @@ def _write_in(directory: Path, has_all: bool) -> None:
 
 
 def _rehearse(role: str) -> None:
-    """What does not depend on the settings, but on the policy of the distribution. Raises PermissionError, RuntimeError."""
+    """Test what depends on the distribution's policy and not on the settings. Raises PermissionError, RuntimeError."""
     thread = threading.Thread(target=int)
     thread.start()
     thread.join()
@@ -206,7 +227,7 @@ def _rehearse(role: str) -> None:
             own.bind(("127.0.0.1", 0))
             own.sendto(b"", own.getsockname())
         except OSError as error:
-            if error.errno == errno.EACCES:  # else loopback is down, or a firewall has it
+            if error.errno == errno.EACCES:  # other errors mean that loopback is down or blocked by a firewall
                 raise
 
 

@@ -1,11 +1,14 @@
-"""How a node ends itself: at once, and without asking anybody.
+"""Self-fencing: how a node takes itself down immediately, without consulting any other node.
 
-The configured command; without one, or when it fails or hangs, the end of the PID namespace that is this node, else the
-kernel's immediate restart (sysrq `b`). That is so for `off`, too: to power off, the kernel first lets each disk write what it holds and
-stops the watchdogs (Linux: kernel/reboot.c), and on a slow disk the services write on meanwhile. What is written to a log may hang on the
-same disk, so nobody waits for it (`at_once`).
-Where none of them works, whoever called goes on: the supervisor ends everything, and the watchdog, if there is one, is fed no
-more."""
+The configured command is tried first. If there is none, or it fails or hangs, a node that is a PID namespace terminates
+that namespace, and any other node uses the kernel's immediate reboot (sysrq `b`). The reboot is also used for `off`: to
+power off, the kernel first flushes every disk and stops the watchdogs (Linux: kernel/reboot.c), and with a slow disk
+the services would keep writing meanwhile. Logging may hang on the same disk, so it is waited for only briefly
+(`at_once`).
+
+If no method works, the caller continues: the supervisor kills everything, and the watchdog, if there is one, is no
+longer fed.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,13 @@ from quorate.host import clock, realtime
 if TYPE_CHECKING:
     from quorate.host.log import Log
 
-COMMAND_MS = 5_000  # for the configured command
-WORDS_SECONDS = 0.2  # for what is said before the end
+COMMAND_MS = 5_000  # timeout of the configured command
+WORDS_SECONDS = 0.2  # how long a log message may delay self-fencing
 SYSRQ = "/proc/sysrq-trigger"
 
 
 def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
-    """Fence this node itself. `how`: "reboot" or "off". Returns only if the node is still there."""
+    """Self-fence this node. `how` is "reboot" or "off". Return only if the node is still up."""
     if command:
         try:
             error = _run([*command, how])
@@ -49,15 +52,18 @@ def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
 
 
 def at_once(act: Callable[[], None]) -> None:
-    """Call `act` in a thread, and wait for it only a moment: the end of the node does not wait for a disk."""
+    """Call `action` in a thread, and wait for it only briefly, because self-fencing must not wait for a disk."""
     thread = threading.Thread(target=act, name="last words", daemon=True)
     thread.start()
     thread.join(WORDS_SECONDS)
 
 
 def _run(command: list[str]) -> str:
-    """Why it did not help; empty if it went well. On dead storage a program hangs where no signal reaches it, perhaps before its
-    first step; `subprocess` waits for both, here it is left behind."""
+    """Run the self-fencing command. Return why it failed, or "" on success.
+
+    On dead storage a program can hang uninterruptibly, even before it is executed. `subprocess` would wait in both
+    cases, so this function forks by itself and abandons the child.
+    """
     process = os.fork()
     if process == 0:
         try:

@@ -1,5 +1,7 @@
-"""The numbers of the kernel's ioctl requests, which are not the same on all processors (include/uapi/asm-generic/ioctl.h, and
-arch/powerpc/include/uapi/asm/ioctl.h, with which Alpha, MIPS and SPARC agree)."""
+"""Computes ioctl request numbers, whose encoding depends on the CPU architecture.
+
+See include/uapi/asm-generic/ioctl.h, and arch/powerpc/include/uapi/asm/ioctl.h, with which Alpha, MIPS and SPARC agree.
+"""
 
 from __future__ import annotations
 
@@ -9,8 +11,11 @@ _OTHERS = ("ppc", "mips", "sparc", "alpha")
 
 
 def request(kind: int | str, number: int, size: int = 0, *, reads: bool = False, writes: bool = False) -> int:
-    """The number of an ioctl request. `kind`, `number` and `size` are as in the macros _IO, _IOR, _IOW and _IOWR of the header that defines
-    it. `reads`: the kernel tells something; `writes`: it is told something."""
+    """Return the number of an ioctl request.
+
+    `kind`, `number` and `size` are the arguments of the macro _IO, _IOR, _IOW or _IOWR in the header that defines it.
+    `reads` means that the kernel returns data, and `writes` that it receives data.
+    """
     if os.uname().machine.startswith(_OTHERS):
         direction = (2 * reads + 4 * writes or 1) << 29
     else:

@@ -1,13 +1,16 @@
-"""The Unix socket for clients, of the manager and of `quorate remote`: who may ask, how much, and how slowly they may read.
+"""The Unix socket for clients of the manager and of `quorate remote`: access control, and limits on request sizes and
+slow readers.
 
-Allowed are root, the user who runs the manager, and members of the group haclient. Others cannot connect; should the
-file's rights have been changed they get one reply that says so. `user` in a request is believed from root only: the tool server passes it
-on, and so does the courier for those whom the console serves. Frames as in `model/messages/protocol`.
+Root, the user who runs the manager, and members of the group haclient may connect. Other users cannot; if the socket
+file's permissions were changed to let them, they get one reply that refuses them. The `user` field of a request is
+trusted only from root. The tool server sets it, and so does the peer RPC service for users of the web console. The
+framing is that of `model/messages/protocol`.
 
-Bounds: 256 connections of root and 256 of others, 64 requests unanswered on one (then it is not read from), 64 MiB of a request,
-128 MiB of all requests of root that are half sent or not answered and 64 MiB of those of others, 80 MiB of replies not read on one
-connection and 256 MiB on all of others. Where others have no room left, the user who has most of it makes room, so that none of them keeps
-another out. A client that reads nothing for 30 s, or leaves a request half sent for so long, is cut.
+Bounds: 256 connections for root and 256 for other users. A connection with 64 unanswered requests is not read. One
+request may have 64 MiB. Partly received and unanswered requests may total 128 MiB for root and 64 MiB for other users.
+Unread replies may total 80 MiB per connection, and 256 MiB for all non-root connections. When a limit for non-root
+users is reached, the user with the largest share loses a connection, so that no user can lock out another. A client is
+disconnected if it reads nothing for 30 s, or leaves a request half sent for that long.
 """
 
 from __future__ import annotations
@@ -35,10 +38,10 @@ from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
 from quorate.model.messages import RequestFields, protocol
 
-# Who asks, by name, and the groups that count for him: access lists give rights to both.
-# Of who asks for himself, what the kernel knows of the process, supplementary groups included. Of a user that root names, root says the
-# groups, too. Groups without a name here are left out.
-# Names may come from a directory service, which is slow or silent when the network is. So a thread looks them up, and only who asks
+# The names of a caller's user and groups, because ACLs grant permissions to both. For a caller that acts for itself,
+# they come from the kernel's credentials of the process, including supplementary groups. If root names another user,
+# root also supplies the groups. Groups that have no name on this machine are left out. Names may come from a directory
+# service, which is slow or unresponsive when the network is. A thread therefore looks them up, so that only the caller
 # waits.
 
 
@@ -47,32 +50,38 @@ class _Caller(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...] = ()
 
     def asking(self, request: RequestFields, *, is_trusted: bool) -> _Caller:
-        """Whose rights count for a request. `is_trusted`: this one may name another user."""
+        """Return the caller whose permissions apply to a request. With `is_trusted`, the request may name another user."""
         return _Caller(user=request.user, groups=request.groups) if request.user and is_trusted else self
 
 
 Then = Callable[[_Caller], None]
-Key = tuple[int, frozenset[int]]  # user and groups by number
+Key = tuple[int, frozenset[int]]  # uid and gids
 YOUNG_NS = 10 * SECOND
 KNOWN_SECONDS = 0.5
 KNOWN_MAX = 1_000
 
 
 class Callers:
-    """A cache of the names of callers and their groups. Names that were found are asked for again after `YOUNG_NS`: a number may have got
-    to another user. Who was known before waits for that no longer than `KNOWN_SECONDS`. Used by the event loop's thread only."""
+    """A cache of the user and group names of callers. Only the event loop's thread uses it.
+
+    Names are looked up again after `CACHE_TTL_NS`, because a uid may have been reassigned. A caller with a stale entry
+    waits for the refresh for at most `REFRESH_WAIT_SECONDS`.
+    """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._known: dict[Key, tuple[int, _Caller]] = {}  # when it was found
+        self._known: dict[Key, tuple[int, _Caller]] = {}  # (time of the lookup, names)
         self._waiting: dict[Key, list[Then]] = {}
         self._asked: set[Key] = set()
 
     def find(self, uid: int, groups: frozenset[int], then: Then) -> None:
-        """Find the names of a caller's user and groups. `then` is called at once if the names are known, later if they must be looked up,
-        and never if nobody answers."""
+        """Resolve the names of a caller's user and groups.
+
+        `callback` is called at once if the names are cached, later if they must be looked up, and never if the lookup
+        hangs.
+        """
         key = (uid, groups)
-        if uid == 0:  # whatever a directory service says
+        if uid == 0:  # root is root, whatever a directory service says
             then(_Caller(user="root"))
             return
         known = self._known.get(key)
@@ -97,12 +106,15 @@ class Callers:
         if user:
             names = (accounts.group_name(id) for id in sorted(groups))
             found = _Caller(user=user, groups=tuple(name for name in names if name is not None))
-        with suppress(RuntimeError):  # the loop has ended meanwhile
+        with suppress(RuntimeError):  # the event loop was closed in the meantime
             self._loop.call_soon_threadsafe(self._found, (uid, groups), found)
 
     def _found(self, key: Key, found: _Caller | None) -> None:
-        """Take the result of a look-up. None: nobody can say. Then a user who was known stays who he was, and another one has a number for
-        a name."""
+        """Handle the result of a lookup.
+
+        None means that the directory service did not answer. A cached caller then keeps its names, and any other gets
+        its uid as its name.
+        """
         self._asked.discard(key)
         if found is None:
             found = self._known[key][1] if key in self._known else _Caller(user=str(key[0]))
@@ -118,7 +130,7 @@ class Callers:
             then(caller)
 
 
-_CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has as many for itself
+_CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has the same number of its own
 _UNANSWERED_MAX = 64
 _ROOTS_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 _OTHERS_BYTES_MAX = protocol.FRAME_BYTES_MAX
@@ -131,13 +143,13 @@ _RC_BAD_REQUEST = 64
 
 
 class IpcClient:
-    """One connection. `is_trusted`: it may ask for others."""
+    """One client connection."""
 
     def __init__(self, number: int, connection: socket.socket, uid: int) -> None:
         self.number = number
         self.uid = uid
-        self.is_trusted = uid in (0, os.geteuid())
-        self.caller: _Caller | None = None  # not known yet: nothing is read from it
+        self.is_trusted = uid in (0, os.geteuid())  # the client may send requests on behalf of other users
+        self.caller: _Caller | None = None  # None until the names are resolved; nothing is read before that
         self.connection = connection
         self.descriptor = connection.fileno()
         self.reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
@@ -145,11 +157,12 @@ class IpcClient:
         self.unanswered = 0
         self.reading = True
         self.stuck_since: int | None = None
-        self.last_words = False  # cut once all is written
-        self._asked: dict[int, list[int]] = {}  # bytes of what is not answered, by serial
+        self.last_words = False  # disconnect once all output is written
+        self._asked: dict[int, list[int]] = {}  # sizes of the unanswered requests, by serial
 
     @property
     def held(self) -> int:
+        """The bytes of this client's partly received and unanswered requests."""
         return self.reader.held + sum(map(sum, self._asked.values()))
 
     def asked(self, serial: int, size: int) -> None:
@@ -164,13 +177,13 @@ class IpcClient:
                 del self._asked[serial]
 
     def forget(self) -> None:
-        """What it has sent."""
+        """Discard everything that the client has sent."""
         self.reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self._asked.clear()
 
 
 class IpcServer:
-    """The manager's socket for clients. `post` takes the events for the manager."""
+    """The manager's socket for clients. `post` delivers events to the manager."""
 
     def __init__(self, path: Path, post: Callable[[events.Event], None], log: Log) -> None:
         self._post = post
@@ -199,7 +212,7 @@ class IpcServer:
             self._cut(client)
 
     def answer(self, number: int, answer: protocol.Answer) -> None:
-        """Send a reply; for a client that has gone, nothing."""
+        """Send a reply. Do nothing if the client has disconnected."""
         client = self._clients.get(number)
         if client is None:
             return
@@ -226,7 +239,7 @@ class IpcServer:
             self._loop.add_reader(client.descriptor, self._readable, client)
 
     def cut_stuck(self, now: int) -> None:
-        """Cut off clients that ask and do not read, and those that do not end what they ask. Called now and then."""
+        """Disconnect clients that do not read their replies or do not complete a request. This is called periodically."""
         self._group.look()
         for number in self._deadlines.late(now):
             client = self._clients[number]
@@ -271,7 +284,7 @@ class IpcServer:
                 self._callers.find(uid, groups, partial(self._hear, client))
 
     def _has_place(self, client: IpcClient) -> bool:
-        """Whether there is a place for a client's connection; another one may have to go for that."""
+        """Return whether the client's connection fits within the limit. Another connection may be closed to make room."""
         alike = [
             each for each in self._clients.values() if each.is_trusted == client.is_trusted and not each.last_words
         ]
@@ -288,7 +301,7 @@ class IpcServer:
             self._loop.add_reader(client.descriptor, self._readable, client)
 
     def _refuse(self, client: IpcClient, rc: int, message: str) -> None:
-        """One reply, whatever was asked, then the end."""
+        """Send one error reply, whatever was requested, and then disconnect."""
         client.last_words = True
         client.writer.put(protocol.encode(protocol.Reply(serial=0, rc=rc, message=message)))
         self._flush(client)
@@ -308,16 +321,18 @@ class IpcServer:
         except (frames.FrameTooLong, msgspec.DecodeError) as error:
             self._send_away(client, _RC_BAD_REQUEST, f"this is not a request that this version knows: {error}")
             return
-        if client.number not in self._clients:  # cut while it was answered
+        if client.number not in self._clients:  # disconnected while it was being answered
             return
         self._deadlines.heard(client.number, client.reader, clock.now())
         if client.unanswered >= _UNANSWERED_MAX and client.reading:
             client.reading = False
-            self._deadlines.gone(client.number)  # until it is read again
+            self._deadlines.gone(client.number)  # no deadline until reading resumes
             self._loop.remove_reader(client.descriptor)
 
     def _has_room(self, client: IpcClient) -> bool:
-        """Whether there is room for what a client sends; others may have to go for that."""
+        """Return whether the client's requests fit within the memory limit. Other clients may be disconnected to make
+        room.
+        """
         while (gone := self._room.to_go(self._clients.values(), client)) is not None:
             fields = {"cause": f"{gone.held} bytes of its requests wait, and there is no room", "uid": str(gone.uid)}
             self._log.write("warning", "client-cut", fields)
@@ -358,10 +373,12 @@ class IpcServer:
                 client.stuck_since = None
                 self._loop.remove_writer(client.descriptor)
             if client.last_words:
-                frames.read_available(client.connection)  # closing on unread data would look like a broken connection
+                # closing with unread data would look like a connection reset
+                frames.read_available(client.connection)
                 self._cut(client)
         else:
-            if client.stuck_since is None or client.writer.pending < waited:  # more to say is no sign of its life
+            # only progress resets the timer; newly queued replies do not
+            if client.stuck_since is None or client.writer.pending < waited:
                 client.stuck_since = clock.now()
             self._loop.add_writer(client.descriptor, self._flush, client)
 

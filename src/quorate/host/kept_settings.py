@@ -1,8 +1,12 @@
-"""The cluster's settings on this node: kept for the next start, and what a node starts by.
+"""Stores the cluster's agreed settings on this node, and computes the settings with which the node starts.
 
-What was agreed counts for nodes, votes, times and arbiters, whatever quorate.toml says. Links give no right: they are the file's where
-it has an address for every agreed node, so that a cluster that was carried to another network finds itself. The engine is the
-file's too, which the cluster writes when it has changed it: all nodes can also be stopped, edited, and started with another one.
+The agreed settings are those that the cluster has committed. They determine nodes, votes, timeouts and arbiters,
+whatever quorate.toml says.
+
+Links grant no permissions, so they come from quorate.toml if it has an address for every agreed node. A cluster that
+was moved to another network can thus form again. The engine also comes from quorate.toml, which the cluster rewrites
+when it changes the engine. It is therefore also possible to stop all nodes, edit the file, and start them with another
+engine.
 """
 
 from __future__ import annotations
@@ -18,16 +22,19 @@ from quorate.model.settings.agreed import Agreed, NewerFormat, packed, unpacked
 from quorate.model.settings.options import ENGINES
 from quorate.model.settings.text import written
 
-# Brings quorate.toml in line with what was agreed: whole or not at all, with the rights it had, the former text beside it.
-# What the text becomes is decided in `model/settings/text`. Without a change nothing is written.
+# Updating quorate.toml to match the agreed settings. The file is replaced atomically and keeps its permissions, and the
+# previous text is saved beside it. `model/settings/text` produces the new text. Nothing is written if nothing changes.
 
 
 FORMER = ".old"
 
 
 def bring_in_line(path: Path, agreed: Agreed) -> bool:
-    """Whether anything had to change. Raises OSError, and SettingsError for a file that is no configuration."""
-    target = path.resolve()  # a link to it stays one
+    """Update quorate.toml to match the agreed settings, and return whether it changed.
+
+    Raises OSError, and SettingsError if the file is not a valid configuration.
+    """
+    target = path.resolve()  # keep a symlink to the file intact
     data = target.read_bytes()
     former = text_of_file(data, str(path))
     text = written(former, agreed)
@@ -40,13 +47,17 @@ def bring_in_line(path: Path, agreed: Agreed) -> bool:
 
 
 NAME = "settings"
-PASSED = "settings.passed"  # what an edited quorate.toml said when something else was agreed: nobody's wish any more
-BETWEEN = "engines"  # the former and the next one, while a change of the engine may not have ended on all nodes
+# Holds a local edit of quorate.toml that a later cluster-wide change has made obsolete.
+PASSED = "settings.passed"
+# Holds the old and the new engine, while an engine switch may not be complete on all nodes.
+BETWEEN = "engines"
 
 
 def kept(state: Path, name: str = NAME) -> Agreed | None:
-    """The agreed settings that this node has stored. None: nothing was agreed yet, or the copy is damaged (the manager writes it anew).
-    Raises PlaceError."""
+    """Return the agreed settings that this node has stored.
+
+    Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PlaceError.
+    """
     path = state / name
     try:
         return unpacked(path.read_bytes())
@@ -61,12 +72,14 @@ def kept(state: Path, name: str = NAME) -> Agreed | None:
 
 
 def keep(state: Path, agreed: Agreed | None, name: str = NAME) -> None:
-    """Store the agreed settings, whole or not at all, and durable; None: no such file. Raises OSError."""
+    """Store the agreed settings atomically and durably. None deletes the file. Raises OSError."""
     _write(state, name, None if agreed is None else packed(agreed))
 
 
 def kept_engines(state: Path) -> tuple[str, ...]:
-    """The two engines between which this node is switching. Empty: there are none, or the file is damaged. Raises PlaceError."""
+    """Return the two engines between which this node is switching, or () if there is no switch or the file is damaged.
+    Raises PlaceError.
+    """
     path = state / BETWEEN
     try:
         found = tuple(path.read_text(errors="replace").split())
@@ -78,7 +91,7 @@ def kept_engines(state: Path) -> tuple[str, ...]:
 
 
 def keep_engines(state: Path, between: tuple[str, ...]) -> None:
-    """Store the two engines of a switch, whole or not at all, and durable; empty: no such file. Raises OSError."""
+    """Store the two engines of a switch atomically and durably. An empty tuple deletes the file. Raises OSError."""
     _write(state, BETWEEN, " ".join(between).encode() + b"\n" if between else None)
 
 
@@ -91,14 +104,18 @@ def _write(state: Path, name: str, data: bytes | None) -> None:
 
 
 def node_settings(config: Path) -> Settings:
-    """The settings by which this node's processes work: its own file, with what was agreed in place of the file's. Raises PlaceError,
-    SettingsError."""
+    """Return the settings that this node's processes use: its quorate.toml, overridden by the agreed settings.
+
+    Raises PlaceError, SettingsError.
+    """
     return with_agreed(load_settings(config))
 
 
 def with_agreed(file: Settings) -> Settings:
-    """The file's settings, with the agreed ones in their place. Raises PlaceError where the stored state belongs to another cluster, or the
-    node to none."""
+    """Return the file's settings, overridden by the agreed ones.
+
+    Raises PlaceError if the stored state belongs to another cluster, or this node is no longer a member.
+    """
     state = places(file).state
     agreed = kept(state)
     if agreed is None:
@@ -108,7 +125,8 @@ def with_agreed(file: Settings) -> Settings:
             f'{state}: belongs to the cluster "{agreed.cluster}", and {file.source} names "{file.cluster}"; to join that one without what '
             f'this node knows: mv {state} {state}.old; to stay, write cluster = "{agreed.cluster}"'
         )
-    name = file.node if file.node in agreed.names else agreed.name_of(file.node_id)  # it may have been given another
+    # the node may have been renamed
+    name = file.node if file.node in agreed.names else agreed.name_of(file.node_id)
     if name is None:
         raise PlaceError(
             f"{file.source}: {file.node} is not a node of {agreed.cluster} any more (there are "
@@ -119,22 +137,26 @@ def with_agreed(file: Settings) -> Settings:
 
 
 def _addresses(file: Settings) -> str:
-    """The addresses of this node, as `quorate node add` takes them."""
+    """Return this node's addresses in the form that `quorate node add` takes."""
     return ",".join(link.addresses[file.node] for link in file.links if not isinstance(link, SerialLink)) or "ADDRESS"
 
 
 def is_written(file: Settings) -> bool:
-    """Whether it says what it was last written from. Raises PlaceError."""
+    """Return whether the file still matches the stored agreed settings, from which it was last written. Raises
+    PlaceError.
+    """
     agreed = kept(places(file).state)
     return agreed is not None and Agreed.of(file).says_the_same(agreed)
 
 
 def take(config: Path, state: Path, agreed: Agreed) -> bool:
-    """Keep what was agreed, and bring quorate.toml in line with it unless somebody has edited it since. Whether it was left as it is.
-    Raises what `bring_in_line` does."""
+    """Store the agreed settings, and update quorate.toml unless it was edited locally in the meantime.
+
+    Return whether it was edited and therefore left alone. Raises the same exceptions as `update_config_file`.
+    """
     former, file = kept(state), Agreed.of(load_settings(config))
     is_edited = not file.says_the_same(agreed) and former is not None and not file.says_the_same(former)
     if not is_edited:
         bring_in_line(config, agreed)
-    keep(state, agreed)  # last: others start by both when they see it
+    keep(state, agreed)  # store last: other processes start from both files as soon as they see this one
     return is_edited

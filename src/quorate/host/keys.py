@@ -1,7 +1,7 @@
-"""Reading the cluster's key file: who may own it and who may read it.
+"""Reads the cluster's key file, and checks its owner and permissions.
 
-The format is `model/files/authkey`. The file must belong to root or to the user who runs the engine, and nobody else may read
-it: otherwise it is refused, with the command that puts it right.
+The format is defined in `model/files/authkey`. The file must belong to root or to the user who runs the engine, and no
+other user may be able to read it. Otherwise it is refused, and the error names the command that fixes it.
 """
 
 from __future__ import annotations
@@ -18,13 +18,16 @@ from quorate.model.settings import Settings, corosync
 
 
 def load_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
-    """All keys of the file, the newest first. Raises authkey.AuthKeyError, one sentence with place and
-    remedy."""
+    """Return all keys in the file, newest first. Raises authkey.AuthKeyError, with one sentence that gives the location
+    and the remedy.
+    """
     return authkey.parse(read_private(path), str(path))
 
 
 def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
-    """What the keys of remote nodes are made of: the cluster's key, or Corosync's. Raises authkey.AuthKeyError."""
+    """Return the keys from which the keys of remote nodes are derived: the cluster's own, or Corosync's. Raises
+    authkey.AuthKeyError.
+    """
     if settings.engine != "corosync":
         return load_keys(Path(settings.key_file))
     conf = corosync_conf_path()
@@ -40,12 +43,16 @@ def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
 
 
 def remote_key_of(settings: Settings, node: str) -> remote_key.RemoteKey:
-    """The key of a remote or guest node. Raises authkey.AuthKeyError."""
+    """Return the key of a remote or guest node. Raises authkey.AuthKeyError."""
     return remote_key.derived(cluster_keys(settings), settings.cluster, node)
 
 
 def read_private(path: Path, missing: Said = "") -> str:
-    """The text of a file that nobody else may read. `missing`: what to do when there is none. Raises authkey.AuthKeyError."""
+    """Return the text of a file that no other user may read. `missing` is the remedy to show if the file does not
+    exist.
+
+    Raises authkey.AuthKeyError.
+    """
     place = str(path)
     try:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)

@@ -1,6 +1,7 @@
-"""Why quorate has last failed to start, or has exited by itself, on this node. The doctor shows it while quorate does not run.
+"""Records why quorate last failed to start, or exited on its own, on this node. `quorate doctor` shows the reason while
+quorate is not running.
 
-The note is a file in the run directory. A new start removes it, and so do a clean exit and a boot.
+The record is a file in the run directory. A new start, a clean exit or a reboot removes it.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ _WAITS = "it waits for a heartbeat link: "
 
 
 def record(run: Path, reason: str) -> None:
-    """Store the reason. The caller has logged it, so a missing or full directory is no further error."""
+    """Store the reason. The caller has already logged it, so a missing or full directory is ignored."""
     with contextlib.suppress(OSError):
         atomic_file.write(run / LAST_EXIT_FILE, reason.encode(errors="replace"), 0o644, durable=False)
 
@@ -27,7 +28,9 @@ def record_wait(run: Path, problem: str) -> None:
 
 
 def waiting_supervisor(run: Path) -> int:
-    """Return the PID of the supervisor if it waits for its first link, else 0. It has no manager that could be asked."""
+    """Return the supervisor's PID if it is waiting for its first link, and 0 otherwise. In that state there is no
+    manager to ask.
+    """
     try:
         if not (run / LAST_EXIT_FILE).read_text(errors="replace").startswith(_WAITS):
             return 0
@@ -36,16 +39,14 @@ def waiting_supervisor(run: Path) -> int:
                 fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
                 return int(lock.read())
-    except (OSError, ValueError):  # there is no note, or the caller is not root
+    except (OSError, ValueError):  # there is no record, or the caller is not root
         return 0
-    return 0  # it was killed while it waited
+    return 0  # the supervisor was killed while it waited
 
 
 def clear(run: Path) -> None:
     """Remove the reason, if there is one."""
-    with contextlib.suppress(
-        OSError
-    ):  # a directory that cannot be changed must not keep the node from starting or leaving
+    with contextlib.suppress(OSError):  # a read-only directory must not keep the node from starting or stopping
         (run / LAST_EXIT_FILE).unlink()
 
 

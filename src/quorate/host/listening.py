@@ -1,10 +1,12 @@
-"""Ports that a node keeps for itself, and by which name the console's is known.
+"""Helpers for the ports that a node reserves, and the random ID of the web console's listening socket.
 
-The supervisor binds those of a node and keeps them while its processes are replaced or fail (`supervisor/listeners`): a port that is free
-for a moment could be taken by anybody on the machine. The console's has a name that ends with it. What a browser without TLS has sent to
-this socket counts only as long as it stays bound.
+The supervisor binds a node's TCP ports and holds them while its processes are replaced or crash
+(`supervisor/listeners`). Any local user could take a port that is free for a moment. The console's socket has an ID
+that lasts only as long as the socket is bound. What a browser has sent to this socket without TLS is valid only for
+that long.
 
-The ports of heartbeats are kept by a guard: their sockets are the engine's own, and a peer has to notice at once when nobody has them.
+The heartbeat ports are reserved by a guard socket instead. The real sockets belong to the engine, because a peer must
+notice at once when no process has them open.
 """
 
 from __future__ import annotations
@@ -16,17 +18,19 @@ from pathlib import Path
 
 from quorate.base import atomic_file
 
-PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"  # what is served there
-NAME = "console-socket"  # in the run directory
+# names of the listeners, after what they serve
+PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"
+NAME = "console-socket"  # the file in the run directory that holds the ID of the console's socket
 BACKLOG = 512
 _DISCARD = 9  # RFC 863
 _UNCONNECTED = "07"  # TCP_CLOSE, net/tcp_states.h
 
 
 def bound(address: str, port: int) -> socket.socket:
-    """A non-blocking TCP socket that listens on an address. Raises OSError."""
+    """Return a non-blocking TCP socket that listens on the address. Raises OSError."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    # The protocol is named because asyncio sets TCP_NODELAY only where it is: else each answer waits 40 ms for an ACK.
+    # Specify the protocol, because asyncio sets TCP_NODELAY only then. Without it, each response waits 40 ms for an
+    # ACK.
     listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -40,8 +44,11 @@ def bound(address: str, port: int) -> socket.socket:
 
 
 def guard(address: str, port: int) -> socket.socket:
-    """Keeps a port of UDP for the programs of this user, which share it (`share`): all others find it taken. It receives nothing, since it
-    is connected to a port from which nobody sends. Raises OSError."""
+    """Return a guard socket, which reserves a UDP port for this user's programs.
+
+    They can bind the port too after calling `share`, while other users find it taken. The guard receives nothing,
+    because it is connected to a port from which nothing is sent. Raises OSError.
+    """
     made = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     try:
         share(made)
@@ -54,12 +61,14 @@ def guard(address: str, port: int) -> socket.socket:
 
 
 def share(made: socket.socket) -> None:
-    """Let it be bound beside a guard."""
+    """Allow the socket to be bound to the same port as a guard."""
     made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
 
 
 def is_divided(made: socket.socket) -> bool:
-    """Whether another socket receives on the same port as well: then each gets only a part."""
+    """Return whether another socket also receives on this socket's port, in which case each gets only part of the
+    traffic.
+    """
     address, port = made.getsockname()[:2]
     is_new = made.family == socket.AF_INET6
     words = struct.unpack("@4I" if is_new else "@I", socket.inet_pton(made.family, address))
@@ -70,17 +79,17 @@ def is_divided(made: socket.socket) -> bool:
 
 
 def name_place(run: Path) -> None:
-    """The console's was bound just now. Raises OSError."""
+    """Store a new random ID for the console's socket, which was just bound. Raises OSError."""
     atomic_file.write(run / NAME, secrets.token_hex(16).encode(), 0o666, durable=False, is_masked=True)
 
 
 def forget_place(run: Path) -> None:
-    """Remove the note about the listening socket, which is no longer bound."""
+    """Remove the ID of the console's socket, which is no longer bound."""
     (run / NAME).unlink(missing_ok=True)
 
 
 def place_of(run: Path) -> str:
-    """The name that was noted for the listening socket; "" if none is bound."""
+    """Return the ID of the console's socket, or "" if it is not bound."""
     try:
         return (run / NAME).read_text("ascii", "replace")
     except OSError:

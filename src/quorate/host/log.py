@@ -1,12 +1,12 @@
-"""What a node says: one line for each report, with time, severity, code, a sentence and the fields.
+"""The log of a node's processes: one line per report, with the time, severity, code, message and fields.
 
     2026-11-21T13:40:02.123Z n1 manager notice view-changed: The group is now n1 n2; up: n1 n2; lost: n3 (view=3.1.0)
 
-The sentences are in `quorate.model.words`. Under systemd (journal) a line begins with the priority in angle brackets. The file is
-opened for appending, and again after SIGHUP.
+The message texts are in `quorate.model.words`. For systemd's journal, a line begins with the priority in angle
+brackets. A log file is opened for appending, and reopened after SIGHUP.
 
-Nobody waits for a reader: when the pipe or the journal's socket is full, lines are left out, and how many is told with the
-next one that gets through. A heartbeat must not depend on who reads the log.
+Logging never blocks on a reader, because heartbeats must not depend on it. If the pipe or the journal's socket is full,
+lines are dropped, and their number is logged with the next line that gets through.
 """
 
 from __future__ import annotations
@@ -23,8 +23,12 @@ from quorate.model.words.reports import sentence
 
 
 def is_read_by_journal(descriptor: int = 2) -> bool:
-    """Whether a descriptor is read by systemd's journal, which wants a priority in front of each line and adds the time itself. The
-    variable also stands where the output has been turned elsewhere since, such as into a file: systemd.exec(5)."""
+    """Return whether a descriptor is connected to systemd's journal, which expects a priority before each line and adds
+    the time itself.
+
+    JOURNAL_STREAM stays set even if the output was later redirected, for example to a file, so it is compared with the
+    descriptor: systemd.exec(5).
+    """
     try:
         told = os.fstat(descriptor)
     except OSError:
@@ -33,12 +37,16 @@ def is_read_by_journal(descriptor: int = 2) -> bool:
 
 
 _PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6, "debug": 7}
-_LINE_BYTES_MAX = 4096  # PIPE_BUF: whole or not at all
+_LINE_BYTES_MAX = 4096  # PIPE_BUF, so that each write is atomic
 STANDARD_ERROR = 2
 
 
 class Log:
-    """The log of one process. `process` is the speaker; `path` empty: standard error. Messages below `threshold` are left out."""
+    """The log of one process.
+
+    `process` is the name shown in each line. If `path` is empty, the log goes to standard error. Messages less severe
+    than `threshold` are dropped.
+    """
 
     def __init__(self, node: str, process: str, path: str = "", threshold: str = "info") -> None:
         self._speaker = f"{node} {process}"
@@ -50,7 +58,7 @@ class Log:
         self.reopen()
 
     def reopen(self) -> None:
-        """Open the file again after it has been moved away (SIGHUP)."""
+        """Reopen the file after it has been rotated (SIGHUP)."""
         if not self._path:
             return
         try:
@@ -65,7 +73,7 @@ class Log:
         return None if self._descriptor == STANDARD_ERROR else self._descriptor
 
     def use(self, descriptor: int) -> None:
-        """Write there from now on."""
+        """Write to this descriptor from now on, and close the previous file."""
         former, self._descriptor = self._descriptor, descriptor
         if former not in (STANDARD_ERROR, descriptor):
             os.close(former)
@@ -88,9 +96,10 @@ class Log:
             self._left_out += 1
 
     def _put(self, data: bytes) -> bool:
+        """Write a line without blocking, and return whether that succeeded."""
         for descriptor in dict.fromkeys(
             (self._descriptor, STANDARD_ERROR)
-        ):  # a full disk: standard error may still be read
+        ):  # if the disk is full, standard error may still work
             waiting = select.poll()
             waiting.register(descriptor, select.POLLOUT)
             if any(state & select.POLLOUT for _, state in waiting.poll(0)):

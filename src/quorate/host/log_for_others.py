@@ -1,7 +1,8 @@
-"""The log's file for a process that has given up root's rights: after SIGHUP the supervisor opens it anew and hands it over.
+"""Passes the log file to a child process that has dropped root privileges. After SIGHUP, the supervisor reopens the
+file and sends the descriptor.
 
-Both sides have the pair of sockets from before the fork. A child that is started again takes what its predecessor has left, and the last
-file counts.
+Both processes have a socket pair that was created before the fork. A restarted child receives the descriptors that its
+predecessor left unread, and uses the last one.
 """
 
 from __future__ import annotations
@@ -13,11 +14,13 @@ from .log import Log
 
 
 class LogForOthers:
+    """The socket pair over which the supervisor sends the log file's descriptor to a child."""
+
     def __init__(self) -> None:
         self._ends: tuple[socket.socket, socket.socket] | None = None
 
     def prepare(self) -> None:
-        """Make the pair of sockets. Called before the fork."""
+        """Create the socket pair. Call this before the fork."""
         if self._ends is None:
             self._ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
             for end in self._ends:
@@ -29,16 +32,17 @@ class LogForOthers:
         self._ends = None
 
     def give(self, log: Log) -> None:
-        """Send the log file's descriptor to the child. Nobody waits for a child that takes nothing."""
+        """Send the log file's descriptor to the child. This does not block if the child does not read."""
         if self._ends is not None and log.file is not None:
             with contextlib.suppress(OSError):
                 socket.send_fds(self._ends[0], [b"log"], [log.file])
 
     def fileno(self) -> int:
-        """The descriptor to watch; -1 without a supervisor."""
+        """Return the descriptor that the child polls, or -1 without a supervisor."""
         return -1 if self._ends is None else self._ends[1].fileno()
 
     def take(self, log: Log) -> None:
+        """Receive a descriptor from the supervisor, if one is pending, and make `log` write to it."""
         assert self._ends is not None
         with contextlib.suppress(BlockingIOError):
             _, found, _, _ = socket.recv_fds(self._ends[1], 16, 1, socket.MSG_CMSG_CLOEXEC)

@@ -1,6 +1,7 @@
-"""The client by which the processes of a node and their commands ask its manager: one connection for one request.
+"""The client with which a node's processes and commands send requests to its manager, using one connection per request.
 
-Nothing is asked twice here. Commands that must outlast a restart of the manager, and make a change exactly once, use `tools.client`.
+No request is retried here. Commands that must survive a restart of the manager, and make a change exactly once, use
+`tools.client`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,10 @@ if TYPE_CHECKING:
 
 
 def ask(path: Path, request: protocol.Request, seconds: float) -> protocol.Answer | None:
-    """The manager's answer; None when it ended before it answered, or was silent for `seconds`. `path`: its socket. Raises NotRunning."""
+    """Send a request to the manager's socket at `path`, and return the answer.
+
+    Return None if the manager exits before it answers, or is silent for `seconds`. Raises NotRunning.
+    """
     try:
         answer = exchange(path, protocol.encode(request), longest=protocol.FRAME_BYTES_MAX, seconds=seconds)
     except (TimeoutError, ConnectionError):
@@ -28,8 +32,10 @@ def ask(path: Path, request: protocol.Request, seconds: float) -> protocol.Answe
 
 
 async def ask_async(path: Path, request: protocol.Request) -> protocol.Answer | None:
-    """The manager's answer, in an event loop; None when it ended before it answered. The caller limits the time. Raises OSError,
-    ValueError."""
+    """Send a request and return the answer, or None if the manager exits before it answers.
+
+    The caller sets the time limit. Raises OSError, ValueError.
+    """
     try:
         return protocol.decode_answer(await pass_on(path, request))
     except EOFError:
@@ -37,7 +43,10 @@ async def ask_async(path: Path, request: protocol.Request) -> protocol.Answer | 
 
 
 async def pass_on(path: Path, request: protocol.Request, longest: int = protocol.FRAME_BYTES_MAX) -> bytes:
-    """The manager's answer as it came, for who only hands it to another process. The caller limits the time. Raises as `frames.read`."""
+    """Send a request and return the answer undecoded, for callers that only forward it to another process.
+
+    The caller sets the time limit. Raises as `frames.read` does.
+    """
     async with answers_to(path, request) as reader:
         return await frames.read(reader, longest)
 
@@ -49,8 +58,8 @@ async def next_answer(reader: StreamReader) -> protocol.Answer:
 
 @contextlib.asynccontextmanager
 async def answers_to(path: Path, request: protocol.Request) -> AsyncIterator[StreamReader]:
-    """The stream of frames that answer a request: many for a subscription. Raises OSError."""
-    import asyncio  # commands that ask once start faster without it
+    """Send a request and yield the stream of answer frames. A subscription has many. Raises OSError."""
+    import asyncio  # imported late, so that commands that send one request start faster
 
     reader, writer = await asyncio.open_unix_connection(path)
     try:

@@ -1,7 +1,8 @@
-"""Memory that is not needed any more goes back to the machine.
+"""Returns freed heap memory to the operating system.
 
-The C library keeps what was freed, for later. After a large configuration was copied, read or written, that is several times its size in
-each process, and may not be needed again for months. C libraries without these functions are left as they are.
+The C library keeps freed memory for reuse. After a large configuration has been copied, read or written, each process
+holds several times its size, and may not need that again for months. If the C library lacks the functions used here,
+nothing is done.
 """
 
 from __future__ import annotations
@@ -13,32 +14,34 @@ import threading
 import time
 
 LOOK_SECONDS = 10.0
-GROWTH = 2 * 1024 * 1024  # bytes since the last time, after which it is worth while to look for free pages
-LARGE = 1024 * 1024  # bytes of a document after which it is worth while
+GROWTH = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
+LARGE = 1024 * 1024  # size in bytes of a document after which a trim is worthwhile
 _M_MMAP_THRESHOLD = -3
 
 
 def keep_no_large_blocks() -> None:
-    """Have each block of `LARGE` bytes or more go back to the kernel when it is freed: in this process and its forks."""
+    """Make each block of at least `LARGE` bytes return to the kernel when it is freed, in this process and its forks."""
     if change := _function("mallopt"):
         change(_M_MMAP_THRESHOLD, LARGE)
 
 
 def give_back() -> None:
-    """Give all free pages back to the kernel. That takes some milliseconds for a hundred megabytes. Other threads go on, unless they need
-    memory."""
+    """Return all free pages to the kernel.
+
+    This takes a few milliseconds per hundred megabytes. Other threads continue unless they allocate memory.
+    """
     if trim := _function("malloc_trim"):
         trim(0)
 
 
 def keep_small() -> None:
-    """Start a thread that gives free pages back whenever this process has grown, or has freed much."""
+    """Start a thread that releases free pages whenever this process has grown or has freed a lot."""
     threading.Thread(target=_look, name="memory", daemon=True).start()
 
 
 def _look() -> None:
-    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # they are for the main thread
-    size = free = 0  # when pages were given back last
+    signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # signals are for the main thread
+    size = free = 0  # as of the last trim
     while True:
         time.sleep(LOOK_SECONDS)
         if _own_bytes() > size + GROWTH or _free_bytes() > free + GROWTH:
@@ -47,7 +50,7 @@ def _look() -> None:
 
 
 def _own_bytes() -> int:
-    """The resident memory of this process, without what is in files."""
+    """Return the resident memory of this process, excluding file-backed pages."""
     with open("/proc/self/statm", errors="replace") as file:
         _, resident, of_files, *_ = map(int, file.read().split())
     return (resident - of_files) * os.sysconf("SC_PAGE_SIZE")
@@ -74,7 +77,9 @@ class _Counts(ctypes.Structure):
 
 
 def _free_bytes() -> int:
-    """What was freed and not used again, also where its pages have gone back; 0 where the C library does not say."""
+    """Return the bytes that were freed and not reused, including pages already released. Return 0 if the C library
+    cannot tell.
+    """
     if not (count := _function("mallinfo2")):
         return 0
     count.restype = _Counts

@@ -1,6 +1,9 @@
-"""Keeps an exception in an optional part of a node's process from ending that process. The core's share is `core/manager/optional_parts`.
+"""Keeps an exception in an optional part of a node's process, such as alerts or recording, from crashing that process.
 
-Code enters a part through `Guard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which guards its callbacks.
+The failed part is disabled instead. The counterpart in the core is `core/manager/optional_parts`.
+
+Code enters a part through `Guard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which guards its
+callbacks.
 """
 
 from __future__ import annotations
@@ -50,7 +53,7 @@ class Guard:
 
 
 class Guards:
-    """The guards of one process. `on_fault` is set by the process, and is called in the loop."""
+    """The guards of one process. The process sets `on_fault`, which is called in the event loop."""
 
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
@@ -68,7 +71,7 @@ class Guards:
             assert self.on_fault is not None
             self.on_fault(part, error, frames)
 
-        with contextlib.suppress(RuntimeError):  # the loop has ended
+        with contextlib.suppress(RuntimeError):  # the event loop is closed
             self._loop.call_soon_threadsafe(report)
 
 
@@ -81,7 +84,7 @@ class GuardedLoop:
     def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any:
         def on_readable() -> None:
             if self._guard.is_disabled:
-                self._loop.remove_reader(fd)  # or the descriptor would wake the loop without end
+                self._loop.remove_reader(fd)  # otherwise the descriptor would wake the loop forever
             else:
                 self._guard.call(None, callback, *args)
 
@@ -108,7 +111,9 @@ _S = TypeVar("_S", bound=HasGuard)
 
 
 def guarded(default: Any) -> Callable[[Callable[Concatenate[_S, _P], _T]], Callable[Concatenate[_S, _P], _T]]:
-    """Make a method an entry into the optional part of its object. It returns `default` if the part is disabled or fails."""
+    """Make a method an entry point of its object's optional part. The method returns `default` if the part is disabled
+    or fails.
+    """
 
     def decorate(method: Callable[Concatenate[_S, _P], _T]) -> Callable[Concatenate[_S, _P], _T]:
         @functools.wraps(method)

@@ -1,6 +1,7 @@
-"""Where a node's sockets and files are, from its settings and the environment; the directories are made here.
+"""The paths of a node's sockets and files, derived from its settings and the environment. This module also creates the
+directories.
 
-`QUORATE_CONFIG` names the settings' file, `QUORATE_RUN` another run directory.
+`QUORATE_CONFIG` overrides the path of the settings file, and `QUORATE_RUN` overrides the run directory.
 """
 
 from __future__ import annotations
@@ -18,15 +19,18 @@ from quorate.model.settings import FILE_BYTES_MAX, Settings
 _SOCKET_PATH_MAX = 107  # sun_path
 _IN_STATE = frozenset(("cib", "history", "pengine", "recording", "secrets", "shadow"))
 UMASK = (
-    0o022  # of the daemons, whatever they were started with: what is private says so itself, and sockets must be found
+    # for the daemons, whatever they inherited: private files get an explicit mode, and sockets must be reachable
+    0o022
 )
 
 
 class PlaceError(Exception):
-    """A directory cannot be used; one sentence with the remedy."""
+    """A directory or file cannot be used. The message is one sentence that includes the remedy."""
 
 
 class Places(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's run directory and state directory, and the paths in them."""
+
     run: Path
     state: Path
 
@@ -44,6 +48,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def stamp(self) -> Path:
+        """The shared-memory file with the manager's liveness timestamp."""
         return self.run / "manager.stamp"
 
     @property
@@ -60,21 +65,22 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def courier_socket(self) -> Path:
+        """The socket of the peer RPC service."""
         return self.run / "courier.sock"
 
     @property
     def console(self) -> Path:
-        """What the console may read: the directory belongs to root and the console's group."""
+        """The directory that the web console may read. It belongs to root and the console's group."""
         return self.run / "console"
 
     @property
     def console_socket(self) -> Path:
-        """The courier's, for the console."""
+        """The peer RPC service's socket for the web console."""
         return self.console / "m.sock"
 
     @property
     def door_socket(self) -> Path:
-        """The courier's, for `quorate console open`."""
+        """The peer RPC service's socket for `quorate console open`."""
         return self.run / "door.sock"
 
     @property
@@ -87,11 +93,14 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def places(settings: Settings) -> Places:
+    """Return the paths of the node that has these settings."""
     return Places(run=Path(os.environ.get("QUORATE_RUN") or settings.run_dir), state=Path(settings.state_dir))
 
 
 def load_settings(path: Path) -> Settings:
-    """Read quorate.toml. Raises model.settings.SettingsError for what stands in the file, PlaceError when there is none to read."""
+    """Read quorate.toml. Raises model.settings.SettingsError for errors in the file, and PlaceError if it cannot be
+    read.
+    """
     try:
         with open(path, "rb") as file:
             data = file.read(FILE_BYTES_MAX + 1)
@@ -103,7 +112,7 @@ def load_settings(path: Path) -> Settings:
 
 
 def change_mark(path: Path) -> tuple[int, int]:
-    """A value that changes when a file is written or replaced; zeros without a file."""
+    """Return a value that changes when the file is written or replaced, or zeros if it does not exist."""
     try:
         facts = path.stat()
     except OSError:
@@ -112,8 +121,11 @@ def change_mark(path: Path) -> tuple[int, int]:
 
 
 def make_places(where: Places) -> None:
-    """The run directory is open to look up sockets in (they check who asks), the state directory is private. One that somebody else has
-    made is mended, unless others may use it, too."""
+    """Create the run directory and the state directory. Raises PlaceError.
+
+    The run directory is open to all, because its sockets check their clients. The state directory is private. The owner
+    and mode of an existing directory are corrected, unless other software may use it too.
+    """
     for directory, mode, key in ((where.run, 0o755, "run_dir"), (where.state, 0o750, "state_dir")):
         try:
             if directory == where.run or _is_ours(directory):
@@ -129,7 +141,11 @@ def make_places(where: Places) -> None:
 
 
 def _is_ours(state: Path) -> bool:
-    """Whether nobody else has a folder there: `state_dir = "/data"` may name a disk on which others have theirs. Raises OSError."""
+    """Return whether the state directory holds no subdirectories of other software. `state_dir = "/data"` may name a
+    shared disk.
+
+    Raises OSError.
+    """
     return (
         "quorate" in state.name
         or not state.exists()
@@ -137,16 +153,17 @@ def _is_ours(state: Path) -> bool:
     )
 
 
-# What a process that is started again must know of its former run: a file in the run directory, which does not survive the boot.
+# The facts file: what a restarted process must know about its previous run. It is in the run directory, so it does not
+# survive a reboot.
 
 
 def save_facts(path: Path, data: bytes) -> None:
-    """Write the file of facts, whole or not at all. Raises OSError."""
-    run_reserve.write(path, data, 0o600, recycles=True)  # agents' parameters are in it
+    """Write the facts file atomically. Raises OSError."""
+    run_reserve.write(path, data, 0o600, recycles=True)  # it contains agent parameters
 
 
 def load_facts(path: Path) -> bytes:
-    """Read the file of facts. It gives b"" when there is none."""
+    """Read the facts file. Return b"" if there is none."""
     try:
         return path.read_bytes()
     except FileNotFoundError:

@@ -1,7 +1,10 @@
-"""Staying punctual: scheduling class, locked memory, no garbage collection. Each step that is refused is told once.
+"""Keeps a process punctual: real-time scheduling, locked memory and no garbage collection. Each step that is refused is
+reported once.
 
-Measured (ENGINE notes in docs): heartbeats of a process of its own under SCHED_RR with locked memory and without
-collection have a gap of 20.05 ms at the 99th percentile for 20 ms asked, with both cores busy.
+Measured (ENGINE notes in docs): with both cores busy, a dedicated process under SCHED_RR, with locked memory and
+without garbage collection, sends heartbeats with a 99th-percentile gap of 20.05 ms for a 20 ms interval.
+
+The module also has small process controls: the OOM score, the process name, and exiting with the parent.
 """
 
 from __future__ import annotations
@@ -18,19 +21,20 @@ from quorate.base import kernel
 
 from . import memory
 
-# Memory that stays in the machine, so that a process goes on while the disk hangs, also where its code runs for the first time.
-# All that is loaded is locked, whether it was used or not. But of the large cryptographic libraries a process uses a small part. If it
-# can `rehearse` this part, only what the rehearsal touches of them is locked.
+# Locking memory, so that a process keeps running while the disk hangs, even in code that runs for the first time.
+# Everything that is loaded is locked, whether it was used or not. The exception is the large cryptographic libraries,
+# of which a process uses only a small part. If it passes a `rehearse` function that exercises this part, only the pages
+# that the function touches are locked.
 
 
 _CURRENT, _FUTURE, _ON_FAULT = 1, 2, 4  # man 2 mlock
 _DONT_NEED = 4  # man 2 madvise
-_GAP = "---p"  # between the code and the data of a library, by some linkers: it cannot be locked
+_GAP = "---p"  # some linkers leave this gap between a library's code and data; it cannot be locked
 _LARGE = ("_rust.abi3.so", "libcrypto.so", "libssl.so")
 
 
 def _lock_memory(rehearse: Callable[[], None] | None = None) -> list[str]:
-    """Lock this process's memory. Returns what was refused, in sentences."""
+    """Lock this process's memory. Return a message for each step that was refused."""
     libc = ctypes.CDLL(None, use_errno=True)
     if rehearse is not None and _lock_what_is_used(libc, rehearse):
         return []
@@ -41,11 +45,14 @@ def _lock_memory(rehearse: Callable[[], None] | None = None) -> list[str]:
 
 
 def _lock_what_is_used(libc: ctypes.CDLL, rehearse: Callable[[], None]) -> bool:
-    """Lock each page from now on when it is touched. All files but the large libraries are touched at once."""
+    """Lock pages when they are first touched, run `rehearse`, and lock all mapped files but the large libraries
+    completely. Return whether that worked.
+    """
     libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
     libc.mlock.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
     for begin, size, rights, path in _files():
-        if _is_large(path) and rights == "r-xp":  # code is as in the file: it can be read again
+        # code pages equal the file, so they can be dropped and read again
+        if _is_large(path) and rights == "r-xp":
             libc.madvise(begin, size, _DONT_NEED)
     if libc.mlockall(_CURRENT | _FUTURE | _ON_FAULT):
         return False
@@ -59,7 +66,7 @@ def _is_large(path: str) -> bool:
 
 
 def _files() -> Iterator[tuple[int, int, str, str]]:
-    """The files that this process has mapped: where each is in memory, its size there, what is allowed, its path."""
+    """Yield (address, size, permissions, path) for each file mapping of this process."""
     for line in kernel.read_lines("/proc/self/maps"):
         fields = line.split(maxsplit=5)
         if len(fields) == 6 and fields[5].startswith("/"):
@@ -76,8 +83,11 @@ _SCHED_RESET_ON_FORK = 0x40000000
 
 
 def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | None = None) -> list[str]:
-    """Round-robin real time, else nice -20; memory locked (`rehearse`: see there); collection off. Returns what was refused, in
-    sentences."""
+    """Switch to round-robin real-time scheduling (or else nice -20), lock the memory, and disable garbage collection.
+
+    `rehearse` exercises the parts of the large libraries that must be locked. Return a message for each step that was
+    refused.
+    """
     refused: list[str] = []
     try:
         os.sched_setscheduler(0, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(priority))
@@ -86,13 +96,15 @@ def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | Non
         refused.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
         refused += _be_nice(_NICE)
     freeze_collector()
-    memory.give_back()  # what is locked stays
+    memory.give_back()  # do this first, because locked pages cannot be released
     refused += _lock_memory(rehearse)
     return refused
 
 
 def go_first() -> list[str]:
-    """Go ahead of ordinary programs, for this thread alone: what it starts is ordinary again. Returns what was refused."""
+    """Give this thread priority over ordinary programs. What it starts has normal priority again. Return a message if
+    that was refused.
+    """
     try:
         os.sched_setscheduler(0, os.SCHED_OTHER | _SCHED_RESET_ON_FORK, os.sched_param(0))
         os.setpriority(os.PRIO_PROCESS, 0, _NICE_FIRST)
@@ -102,14 +114,16 @@ def go_first() -> list[str]:
 
 
 def freeze_collector() -> None:
-    """Switch the garbage collector off. For processes whose code leaves no cycles: nothing is ever scanned."""
+    """Disable the garbage collector, so that nothing is ever scanned. This is for processes whose code creates no
+    reference cycles.
+    """
     gc.collect()
     gc.freeze()
     gc.disable()
 
 
 def end_with_parent(expected_parent: int, how: signal.Signals = signal.SIGKILL) -> None:
-    """Have this process die when the supervisor does: nothing of a node is left without its guardian."""
+    """Make this process die when its parent, the supervisor, does, so that no process of a node runs unsupervised."""
     libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(_PR_SET_PDEATHSIG, int(how), 0, 0, 0)
     if os.getppid() != expected_parent:
@@ -117,15 +131,20 @@ def end_with_parent(expected_parent: int, how: signal.Signals = signal.SIGKILL) 
 
 
 def end_pid_namespace(off: bool) -> str:
-    """End the PID namespace in which this node runs. reboot(2) inside a PID namespace of its own kills that namespace's process 1 and so
-    all of it; the machine around it goes on (man 2 reboot). Returns the cause if it was refused. Never call it outside such a namespace."""
+    """Terminate the PID namespace in which this node runs. Return the cause if that was refused.
+
+    Inside a PID namespace, reboot(2) kills the namespace's PID 1 and thus all its processes, while the host keeps
+    running (man 2 reboot). Never call this outside such a namespace.
+    """
     libc = ctypes.CDLL(None, use_errno=True)
     libc.reboot(_REBOOT_POWER_OFF if off else _REBOOT_RESTART)
     return os.strerror(ctypes.get_errno())
 
 
 def set_oom_score(score: int) -> None:
-    """How readily the kernel ends this process when memory runs out; without the right to, it stays as it is."""
+    """Set how readily the kernel kills this process when memory runs out. Without permission, the score stays
+    unchanged.
+    """
     try:
         with open("/proc/self/oom_score_adj", "w") as file:
             file.write(str(score))
@@ -135,7 +154,11 @@ def set_oom_score(score: int) -> None:
 
 @contextmanager
 def with_ordinary_oom_score() -> Iterator[None]:
-    """What is started meanwhile inherits none of this process's protection, which may come from its unit. Without the right to, it does."""
+    """Start processes with the normal OOM score, instead of the protection that this process may have from its systemd
+    unit.
+
+    Without permission to change the score, they inherit it.
+    """
     own = Path("/proc/self/oom_score_adj").read_text(errors="replace").strip()
     if own == "0":
         yield
@@ -148,8 +171,11 @@ def with_ordinary_oom_score() -> Iterator[None]:
 
 
 def name_process(name: str, *arguments: str) -> None:
-    """What `ps` shows: the short name, and the command line of a fork, written over that of its parent (cut to its
-    length; the kernel tells where it is, man 5 proc_pid_stat, fields 48 and 49)."""
+    """Set what `ps` shows: the short name and, if `arguments` are given, the command line of a forked process.
+
+    The new command line overwrites the parent's and is cut to its length. The kernel reports its location (man 5
+    proc_pid_stat, fields 48 and 49).
+    """
     ctypes.CDLL(None).prctl(_PR_SET_NAME, name.encode()[:15] + b"\0", 0, 0, 0)
     if not arguments:
         return

@@ -1,9 +1,10 @@
-"""Spare files in the run directory, for the time when its file system has no space or no inodes left.
+"""Spare files in the run directory, for when its file system has no space or no inodes left.
 
-Whatever fills /run also takes each page that becomes free. So a spare file is not deleted to make room: it is overwritten and renamed.
-Only what cannot be made by a rename, such as a socket, gets the room of deleted spare files.
+Whatever fills /run also takes every page that is freed. A spare file is therefore not deleted to make room, but
+overwritten and renamed. Spare files are deleted only for things that a rename cannot create, such as a socket.
 
-Every process of a node may take spare files. The manager, or the daemon of a remote node, replaces them when there is room again.
+Every process of a node may use spare files. The manager, or the daemon of a remote node, recreates them when there is
+room again.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import TypeVar
 
 from quorate.base import atomic_file, directories
 
-NAME = ".reserve"  # no resource can have this name, so no directory of secrets has
+NAME = ".reserve"  # no resource can have this name, so it cannot collide with a directory of secrets
 SIZES = (16 * 1024,) * 32 + (
     256 * 1024,
 ) * 4  # most files need one page; the restart facts grow with the number of resources
@@ -51,10 +52,12 @@ def fill(run: Path) -> None:
 
 
 def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Path | None = None) -> None:
-    """Replace a file of the run directory atomically, by a spare file if there is no room. Raises OSError.
+    """Replace a file in the run directory atomically, using a spare file if there is no room. Raises OSError.
 
-    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other process may have
-    such a file open or mapped. `run` is the run directory, for a file that is outside it but on the same file system."""
+    With `recycles`, the replaced file becomes a spare file, so that frequent writes do not use up the reserve. No other
+    process may have such a file open or mapped. `run` is the run directory, for a file that is outside it but on the
+    same file system.
+    """
     near = path if run is None else run / path.name
     try:
         atomic_file.write(path, data, mode, durable=False)
@@ -66,7 +69,9 @@ def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Pa
 
 
 def with_room(path: Path, create: Callable[[], Result]) -> Result:
-    """Call `create`, which makes `path`. As long as it fails for lack of room, delete a spare file and call it again. Raises OSError."""
+    """Call `create`, which creates `path`. While it fails for lack of space, delete a spare file and retry. Raises
+    OSError.
+    """
     while True:
         try:
             return create()
@@ -119,7 +124,7 @@ def _spare_files_for(path: Path) -> list[tuple[int, Path]]:
 def _spare_files(directory: Path) -> list[tuple[int, Path]]:
     """Return the spare files with the bytes that each has allocated, the smallest first."""
     files = []
-    with contextlib.suppress(OSError):  # there is no reserve, or it is not for this user
+    with contextlib.suppress(OSError):  # there is no reserve, or this user may not read it
         for path in directory.iterdir():
             if path.name.isdecimal():
                 with contextlib.suppress(FileNotFoundError):

@@ -1,7 +1,7 @@
-"""Secrets of resources on this node's disk: one file for each value, directories 0700, files 0600.
+"""Stores resource secrets on this node's disk, one file per value, with mode 0700 for directories and 0600 for files.
 
-`STATE_DIR/secrets/RESOURCE/PARAMETER` holds the value, `PARAMETER.sign` its digest, `PARAMETER.gone` says that it was deleted.
-The version of a value is stored as its file's time. A file is there whole or not at all.
+`STATE_DIR/secrets/RESOURCE/PARAMETER` holds the value and `PARAMETER.sign` its digest. `PARAMETER.gone` is a tombstone
+for a deleted value. A value's version is stored as the modification time of its file. Each file is written atomically.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ _SIGN, _GONE, _NEW = ".sign", ".gone", ".new"
 
 
 class SecretError(SaidError):
-    """A secret cannot be read or kept. The sentence never has the value."""
+    """A secret cannot be read or stored. The message never contains the value."""
 
 
 class SecretStore:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self._lock = threading.RLock()  # the comparison of versions and the write are one step
+        self._lock = threading.RLock()  # makes comparing versions and writing one atomic step
 
     def get(self, resource: str, parameter: str) -> str:
-        """The value. Raises SecretError when there is none, or it is not what was set."""
+        """Return a secret's value. Raises SecretError if it is missing or does not match its digest."""
         path = self.directory / resource / parameter
         self._check_name(resource, parameter)
         try:
@@ -52,12 +52,17 @@ class SecretStore:
         return value
 
     def keep(self, secrets: Iterable[Secret]) -> int:
-        """What is newer than what is here. Returns how many changed. Raises SecretError; what was kept stays kept."""
+        """Store the secrets that are newer than the local ones, and return how many changed.
+
+        Raises SecretError. Secrets that were stored before the error stay stored.
+        """
         with self._lock:
             return sum(self._keep(secret) for secret in secrets)
 
     def overwrite(self, secrets: Iterable[Secret]) -> tuple[Secret, ...]:
-        """Store secrets as the successors of what is here, and return them with their versions. Raises SecretError."""
+        """Store the secrets with versions above the local ones, and return them with those versions. Raises
+        SecretError.
+        """
         stored = []
         with self._lock:
             for secret in secrets:
@@ -68,7 +73,7 @@ class SecretStore:
         return tuple(stored)
 
     def all(self) -> list[Secret]:
-        """Everything that is known, deletions too, sorted. What is damaged is left out."""
+        """Return all secrets and tombstones, sorted. Damaged ones are skipped."""
         with self._lock:
             return self._found("*")
 
@@ -89,7 +94,7 @@ class SecretStore:
                         Secret(resource=resource, parameter=name, value=self.get(resource, name), changed_at=at)
                     )
                 except SecretError:
-                    continue  # `cibsecret check` tells; it must not spread
+                    continue  # a damaged value must not spread; `cibsecret check` reports it
         return found
 
     def _check_name(self, resource: str, parameter: str) -> None:
@@ -99,11 +104,14 @@ class SecretStore:
         if (problem := problem_of(secret)) is not None:
             raise SecretError(problem)
         is_taken = secret.parameter.endswith((_SIGN, _GONE, _NEW)) or atomic_file.is_unfinished(secret.parameter)
-        if is_taken:  # what is known of another parameter is called so
+        if is_taken:  # such names are used for the files of other parameters
             raise SecretError(say("configuration.secret-parameter", name=secret.parameter))
 
     def _version(self, secret: Secret) -> int:
-        """Return the version that is stored here, or -1. A damaged value has none: no other node learns of it, so none could outbid it."""
+        """Return the version that is stored here, or -1.
+
+        A damaged value has no version: no other node learns of it, so none could supersede it.
+        """
         path = self.directory / secret.resource / secret.parameter
         try:
             deleted = _time(path.with_name(secret.parameter + _GONE))
@@ -127,7 +135,7 @@ class SecretStore:
                 return False
             run_reserve.with_room(
                 path, lambda: directories.own(self.directory, 0o700)
-            )  # a remote node has them in its run directory
+            )  # a remote node stores secrets in its run directory
             run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))
             if _time(path) < 0 and _time(gone) < 0 and sum(1 for _ in self.directory.glob("*/*")) > 2 * SECRETS_MAX:
                 full = say("secrets.too-many", most=SECRETS_MAX)
@@ -139,7 +147,7 @@ class SecretStore:
             else:
                 path.with_name(secret.parameter + _SIGN).unlink(
                     missing_ok=True
-                )  # a half-made change does not pass the check
+                )  # remove the digest first, so that an interrupted change fails the check
                 _write(path, secret.value.encode(), secret.changed_at)
                 _write(path.with_name(secret.parameter + _SIGN), digest(secret.value).encode(), secret.changed_at)
                 gone.unlink(missing_ok=True)
@@ -150,7 +158,7 @@ class SecretStore:
 
 
 def with_secrets(store: SecretStore | None, resource: str, parameters: Mapping[str, str]) -> dict[str, str]:
-    """The parameters with every `lrm://` replaced by what it stands for. Raises SecretError."""
+    """Return the parameters with each `lrm://` replaced by the secret's value. Raises SecretError."""
     found = dict(parameters)
     for name, value in parameters.items():
         if value == MARK:

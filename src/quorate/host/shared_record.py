@@ -1,7 +1,8 @@
-"""A value in shared memory, which one process writes and others read without a lock.
+"""A value in shared memory that one process writes and others read without a lock.
 
-The file has two slots, and the writer uses them in turn. Each has a sequence number and a checksum, so a reader gets the latest whole value
-even if the writer is stopped or killed while it writes. The file stays when its writer is replaced: readers map it only once.
+The file has two slots, which the writer uses alternately. Each has a sequence number and a checksum, so a reader gets
+the latest complete value even if the writer is stopped or killed during a write. The file stays in place when its
+writer is replaced, because readers map it only once.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ import msgspec
 from quorate.host import run_reserve
 from quorate.model.decoding import decoded
 
-SLOT_BYTES = 8192  # the terms of 32 nodes and 8 arbiters need less than 3,000
+SLOT_BYTES = 8192  # the watchdog feeder's terms for 32 nodes and 8 arbiters need less than 3,000
 _HEADER = struct.Struct("=IQI")  # checksum of all that follows, sequence number, length
 _CHECKSUM_BYTES = 4
 _READS_MAX = 3  # the writer may overtake a reader
@@ -28,7 +29,7 @@ Value = TypeVar("Value", bound=msgspec.Struct)
 
 
 def _latest(memory: mmap.mmap) -> tuple[int, bytes]:
-    """Return the sequence number and the payload of the latest whole slot, or 0 if there is none."""
+    """Return the sequence number and the payload of the latest intact slot, or (0, b"") if there is none."""
     latest = (0, b"")
     for start in (0, SLOT_BYTES):
         _, _, length = _HEADER.unpack(memory[start : start + _HEADER.size])
@@ -47,7 +48,7 @@ class RecordWriter:
             path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         )
         try:
-            # A full file system must not end the writer later, by SIGBUS.
+            # Allocate now, so that a full file system cannot kill the writer later with SIGBUS.
             run_reserve.with_room(path, lambda: os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES))
             self._memory = mmap.mmap(descriptor, 2 * SLOT_BYTES)
         finally:
@@ -55,7 +56,9 @@ class RecordWriter:
         self._sequence = 0
 
     def write(self, value: msgspec.Struct) -> None:
-        """Publish the value. The first one continues the former writer's sequence, which may have written until now."""
+        """Publish the value. The first write continues the sequence of the previous writer, which may have been active
+        until now.
+        """
         payload = msgspec.msgpack.encode(value)
         if _HEADER.size + len(payload) > SLOT_BYTES:
             raise ValueError(f"a shared record of {len(payload)} bytes does not fit its slot")
@@ -78,12 +81,13 @@ class RecordReader(Generic[Value]):
         self._value: Value | None = None
 
     def read(self) -> Value | None:
-        """Return the latest value, or None if nobody has written one."""
+        """Return the latest value, or None if none has been written."""
         if self._memory is None:
             try:
                 with open(self._path, "rb") as file:
                     self._memory = mmap.mmap(file.fileno(), 2 * SLOT_BYTES, access=mmap.ACCESS_READ)
-            except (FileNotFoundError, ValueError):  # not there, or its writer is just creating it
+            # the file does not exist, or its writer is just creating it
+            except (FileNotFoundError, ValueError):
                 return None
         for _ in range(_READS_MAX):
             sequence, payload = _latest(self._memory)

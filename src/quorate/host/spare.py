@@ -1,6 +1,7 @@
-"""A program that is started before it is needed: it loads all that it uses, shows that it is ready, and begins when it is told to.
+"""Support for spare processes, which are started before they are needed.
 
-So the process whose place it takes is missed for a moment only, however slowly the machine loads programs.
+A spare loads everything that it uses, shows that it is ready, and waits for a signal to begin. So the process that it
+replaces is missing only briefly, however slowly the machine loads programs.
 """
 
 from __future__ import annotations
@@ -11,13 +12,15 @@ from contextlib import contextmanager
 
 from . import realtime
 
-GO = signal.SIGUSR1  # to a program that was started with WAIT, and with this signal blocked
+# Tells a spare to begin. The spare must be started with `WAIT` and with this signal blocked.
+GO = signal.SIGUSR1
 WAIT = "--wait"
-_READY = "quorate-ready"  # its name in the list of processes meanwhile
+_READY = "quorate-ready"  # The name of a waiting spare in the process list.
 
 
 @contextmanager
 def shown_ready() -> Iterator[None]:
+    """Give this process the name that marks a ready spare, for the duration of the block."""
     with open("/proc/self/comm", errors="replace") as file:
         name = file.read().strip()
     realtime.name_process(_READY)

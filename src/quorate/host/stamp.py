@@ -1,9 +1,14 @@
-"""A process's sign of life: a stamp in shared memory. The manager's is written by its event loop and read by the engine, the
-supervisor and the disk process. The disk process and the feeder stamp in the same way.
+"""Liveness timestamps ("stamps") in shared memory, by which a process shows that it is not hung.
 
-A file of 32 bytes in the run directory, mapped by all: magic, time of the last stamp (BOOTTIME ns), process id, and a word
-of its writer's: the manager's is its view, a bit for each node in the order of the settings. Whoever reads counts from the
-later of the stamp and the end of a pause of its own, so that a machine that slept accuses nobody.
+The manager's event loop writes one, which the engine, the supervisor and the disk heartbeat process read. The disk
+heartbeat process and the watchdog feeder write theirs in the same way.
+
+A stamp is a 32-byte file in the run directory that all these processes map. It holds a magic number, the time of the
+last update (CLOCK_BOOTTIME, in ns), the PID, and a status word that the writer defines. The manager's status word is
+its membership view, with one bit per node in the order of the settings.
+
+A reader measures the age from the later of the timestamp and the end of its own last pause, so that no process is
+considered hung after the whole machine was suspended.
 """
 
 from __future__ import annotations
@@ -21,7 +26,7 @@ from quorate.host import run_reserve
 from quorate.model.ids import MILLISECOND
 
 STAMP_EVERY_NS = 250 * MILLISECOND
-ARMED = 1  # the word in the watchdog's stamp
+ARMED = 1  # The status word of the watchdog feeder when the watchdog is armed.
 _MAGIC = b"quostamp"
 _LAYOUT = struct.Struct("<8sQII")
 _TIME = struct.Struct("<Q")
@@ -31,23 +36,27 @@ _BYTES = 32
 
 
 class StampWriter:
-    """The writer's end. Made anew at each start, so that the stamp of a former run counts for nothing."""
+    """Writes a liveness timestamp. The file is recreated at each start, so the timestamp of an earlier run does not
+    count.
+    """
 
     def __init__(self, path: Path, now: int) -> None:
         stamp = _LAYOUT.pack(_MAGIC, now, os.getpid(), 0).ljust(_BYTES, b"\0")
-        run_reserve.write(path, stamp, 0o600)  # it says who is in the cluster
+        run_reserve.write(path, stamp, 0o600)  # The status word reveals which nodes are members.
         with open(path, "r+b") as file:
             self._memory = mmap.mmap(file.fileno(), _BYTES)
 
     def stamp(self, now: int, word: int = 0) -> None:
-        """Write the time and the word. Each number is copied as a whole: `pack_into` first writes zeros, and a reader may come just
-        then."""
+        """Write the time and the status word.
+
+        Each number is copied as a whole, because `pack_into` first writes zeros, which a reader could see.
+        """
         self._memory[_WORD_AT : _WORD_AT + _WORD.size] = _WORD.pack(word)
         self._memory[_TIME_AT : _TIME_AT + _TIME.size] = _TIME.pack(now)
 
 
 class StampReader:
-    """An observer's end. Follows the file when a new manager replaces it."""
+    """Reads another process's liveness timestamp. It follows the file when a restarted writer replaces it."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -55,12 +64,12 @@ class StampReader:
         self._inode = 0
 
     def read(self) -> tuple[int, int] | None:
-        """The writer's process id and the time of the stamp; None when there is none."""
+        """Return the writer's PID and the timestamp, or None if there is no valid stamp."""
         found = self.read_all()
         return None if found is None else found[:2]
 
     def read_all(self) -> tuple[int, int, int] | None:
-        """What `read` gives, and the writer's word."""
+        """Return the writer's PID, the timestamp and the status word, or None if there is no valid stamp."""
         try:
             with open(self._path, "rb") as file:
                 inode = os.fstat(file.fileno()).st_ino
@@ -72,26 +81,31 @@ class StampReader:
             return None
         magic, stamped_at, process, word = _LAYOUT.unpack_from(
             self._memory[:]
-        )  # a copy: `unpack` may read byte by byte
+        )  # Unpack a copy, because `unpack` may read byte by byte.
         return (process, stamped_at, word) if magic == _MAGIC else None
 
 
 def watchdog_stamp_of(run_dir: Path) -> Path:
-    """The watchdog's process says there whether it has armed the watchdog. What it has armed stays so when it dies."""
+    """Return the path of the stamp in which the watchdog feeder records whether it has armed the watchdog.
+
+    An armed watchdog stays armed when that process dies.
+    """
     return run_dir / "watchdog.stamp"
 
 
-# A large change takes a second of the processor, and on a machine with much other work that second takes a minute. The kernel counts the
-# processor time of this process, and interrupts it for each `_EVERY_S` of it. If the main thread has worked in that time, it says so. It
-# may do so until one turn of the loop has taken `most_ns` of processor time: then it counts as hanging.
+# A large change takes a second of CPU time, and on a busy machine that second can last a minute. The kernel counts the
+# CPU time of this process and interrupts it after every `_EVERY_S` of it. If the main thread has run in that time, the
+# signal handler reports that the process is alive. It does so until one iteration of the event loop has used
+# `max_cpu_ns` of CPU time; after that the process counts as hung.
 
 
 _EVERY_S = 0.05
-_SHARE_NS = MILLISECOND  # of the main thread, since the last interruption: other threads work as well
+# CPU time that the main thread must have used since the last signal; other threads use CPU time too.
+_SHARE_NS = MILLISECOND
 
 
 class AtWork:
-    """Gives signs of life while the manager computes: between `begin` and `end`, in the main thread. `tell` gives the sign."""
+    """Reports that the manager is alive while its main thread is busy computing, between `begin` and `end`."""
 
     def __init__(self, tell: Callable[[], None], most_ns: int) -> None:
         self._tell = tell
@@ -107,13 +121,15 @@ class AtWork:
             signal.setitimer(signal.ITIMER_PROF, _EVERY_S, _EVERY_S)
 
     def end(self) -> None:
-        """The handler stays: a last signal may still be on its way to another thread, and without a handler it ends the process."""
+        """Stop the timer. The handler stays installed: a last signal may still be on its way to another thread, and
+        would kill the process without it.
+        """
         if self._is_on:
             self._is_on = False
             signal.setitimer(signal.ITIMER_PROF, 0)
 
     def turned(self) -> None:
-        """The loop has come to its next turn."""
+        """Record that the event loop has started its next iteration."""
         self._turned_at = time.thread_time_ns()
 
     def _interrupted(self, _: int, __: FrameType | None) -> None:

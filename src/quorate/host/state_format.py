@@ -1,4 +1,8 @@
-"""The format of a node's state directory has a number, so that a release which does not know it says so and changes nothing."""
+"""The format version of a node's state directory.
+
+A release that does not know the version reports an error and changes nothing. A node is "bound" while it has made a
+promise to self-fence that earlier releases would not keep; only then is the newest version written.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +11,14 @@ from pathlib import Path
 from quorate.base import atomic_file
 from quorate.host.places import PlaceError
 
-FORMAT = 3  # docs/upgrade.md lists them
-UNBOUND = 2  # is written while the node has made no promise that a release of that format would not keep
+FORMAT = 3  # docs/upgrade.md lists the versions.
+UNBOUND = 2  # Written while the node has made no promise that a release with this format would not keep.
 NAME = "format"
 _BYTES_MAX = 32
 
 
 def check(state: Path) -> None:
-    """Check the format of the state directory. Raises PlaceError where a newer release has written it."""
+    """Check the format of the state directory. Raises PlaceError if a newer release has written it."""
     if _written(state) > FORMAT:
         raise PlaceError(
             f"{state}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets all "
@@ -23,7 +27,7 @@ def check(state: Path) -> None:
 
 
 def mark(state: Path) -> None:
-    """Note that the state directory is written by this release from now on. Raises PlaceError."""
+    """Record that this release writes the state directory from now on. Raises PlaceError."""
     if _written(state) >= UNBOUND:
         return
     try:
@@ -44,7 +48,7 @@ def bind(state: Path, *, is_bound: bool) -> None:
 
 
 def _written(state: Path) -> int:
-    """The format of the state directory. 0: from before it had a number."""
+    """Return the format version of the state directory, or 0 if it dates from before versions were recorded."""
     try:
         with open(state / NAME, "rb") as file:
             return int(file.read(_BYTES_MAX))

@@ -1,7 +1,7 @@
-"""Receives SIGTERM and SIGINT together with their sender, which Python's signal handlers do not learn.
+"""Receive SIGTERM and SIGINT together with their sender, which Python's signal handlers do not report.
 
-The signals stay blocked and are read from a descriptor. The supervisor passes one on to the manager with the sender as its value.
-Source: signalfd(2), sigqueue(3).
+The signals stay blocked and are read from a descriptor. The supervisor forwards a signal to the manager with the sender
+in the signal's value. Source: signalfd(2), sigqueue(3).
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from pathlib import Path
 from quorate.model.entries import StopSignal
 
 STOPS = frozenset({signal.SIGTERM, signal.SIGINT})
-_INFO = struct.Struct("=I4xiI28xi80x")  # of signalfd_siginfo: signal, code, sender, value
+# The fields of signalfd_siginfo that are used: signal, code, sender, value.
+_INFO = struct.Struct("=I4xiI28xi80x")
 _SI_QUEUE = -1
 _NUMBER_BITS = 8  # A value has the signal's number in its low bits, and above them the PID, which needs at most 22.
 
@@ -55,13 +56,15 @@ class StopSignals:
 
 
 def pass_on(received: StopSignal, manager: int) -> None:
-    """Send SIGTERM to the manager, and name the original signal and its sender. A PID that is another program's by now is left out."""
+    """Send SIGTERM to the manager, with the original signal and its sender. The sender is omitted if another program
+    has reused its PID.
+    """
     sender = received.pid if _process_name(received.pid) in ("", received.process) else 0
     value = sender << _NUMBER_BITS | signal.Signals[received.name]
     if ctypes.CDLL(None).sigqueue(manager, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
         os.kill(
             manager, signal.SIGTERM
-        )  # The manager exists until it is reaped, and this call needs no room in a queue.
+        )  # The manager exists until it is reaped, and this call needs no space in the signal queue.
 
 
 def _process_name(pid: int) -> str:

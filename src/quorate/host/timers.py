@@ -1,4 +1,4 @@
-"""Timers: those of an event loop, and those that a driver keeps by name."""
+"""The timer interface of an event loop, and a set of named timers for the code that drives a state machine."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ class Timer(Protocol):
 
 
 class Loop(Protocol):
-    """What is needed of an event loop; asyncio's has it."""
+    """The methods that are needed of an event loop. The asyncio loop has them."""
 
     def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any: ...
 
@@ -26,7 +26,7 @@ class Loop(Protocol):
 
 
 class Timers:
-    """Timers by name. One that is set again moves. The due ones come out in order of time."""
+    """Named timers. Setting a timer again reschedules it. Due timers are returned in time order."""
 
     def __init__(self) -> None:
         self._at: dict[str, int] = {}
@@ -37,7 +37,7 @@ class Timers:
             return
         self._at[name] = at
         heapq.heappush(self._heap, (at, name))
-        if len(self._heap) > 64 + 4 * len(self._at):  # mostly timers moved away
+        if len(self._heap) > 64 + 4 * len(self._at):  # Most heap entries are stale by now.
             self._heap = [(at, name) for name, at in self._at.items()]
             heapq.heapify(self._heap)
 
@@ -54,7 +54,7 @@ class Timers:
         return None
 
     def pop_due(self, now: int) -> str | None:
-        """The name of the earliest timer that is due; it is gone then."""
+        """Remove the earliest timer that is due and return its name, or None if none is due."""
         at = self.next_at()
         if at is None or at > now:
             return None

@@ -1,7 +1,7 @@
-"""Users of the processes that face a network: root's rights are given up for good before anybody outside can say a word.
+"""Drop root privileges in the processes that face a network, permanently and before they accept any outside input.
 
-Each of these processes has a user of its own, which owns nothing and is in no other group. So one that was taken over cannot disturb the
-others, and can ask the cluster only through the socket that is made for it.
+Each of these processes has its own user, which owns nothing and is in no other group. So a compromised process cannot
+disturb the others, and can reach the cluster only through the socket that is made for it.
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ from quorate.model.confinement import Need
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 
-# no distribution gives these to anybody; `nobody` may have other programs, which could read along
+# Fallback IDs that no distribution assigns. `nobody` is not used, because its other programs could read this process's
+# data.
 _UNNAMED = {CONSOLE: range(65_520, 65_527), ANSWERS: range(65_527, 65_533), ETCD: range(65_513, 65_520)}
 _PR_SET_NO_NEW_PRIVS = 38
 _STANDARD_ERROR = 2
 
 
 def account(name: str) -> tuple[int, int]:
-    """User and group by number: those of `name`, else a pair that has no name. Raises OSError."""
+    """Return the UID and GID of the user `name`, or else an unassigned pair of IDs. Raises OSError."""
     try:
         found = pwd.getpwnam(name)
         if found.pw_uid and found.pw_gid:
@@ -53,27 +54,31 @@ def _has_name(number: int) -> bool:
 
 
 def let_go(*kept: int) -> None:
-    """Let go of the files that the supervisor had open when it forked this process, `kept` excepted. Their numbers stay taken: objects that
-    it has left here may still close them."""
+    """Release the files that this process inherited from the supervisor, except the descriptors in `kept`.
+
+    The descriptors are redirected to /dev/null instead of being closed, because inherited objects may still close them
+    later.
+    """
     nothing = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
     for name in os.listdir("/proc/self/fd"):
         if int(name) > _STANDARD_ERROR and int(name) not in (nothing, *kept):
             try:
                 os.fstat(int(name))
             except OSError:
-                continue  # of the listing itself
+                continue  # This was the descriptor of the directory listing itself.
             os.dup2(nothing, int(name), inheritable=False)
     os.close(nothing)
 
 
 def give_up(name: str, directory: Path | None = None) -> None:
-    """Become this user, who may do nothing but what `directory` lets its group do. Without root's rights there are none to give up. Raises
-    OSError."""
+    """Switch to the user `name`, whose only access is what `directory` grants to its group. Do nothing unless running
+    as root. Raises OSError.
+    """
     if os.geteuid() != 0:
         return
     importlib.import_module(
         "concurrent.futures.thread"
-    )  # asyncio loads it late, and the user may not be able to read where it lies
+    )  # asyncio imports this lazily, and the new user may not be allowed to read its directory.
     parent = os.getppid()
     user, group = account(name)
     if directory is not None:
@@ -82,12 +87,15 @@ def give_up(name: str, directory: Path | None = None) -> None:
     os.setresgid(group, group, group)
     os.setresuid(user, user, user)
     ctypes.CDLL(None).prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    realtime.end_with_parent(parent)  # who changes its user is not told any more of its parent's death
+    realtime.end_with_parent(parent)  # Changing the user clears the parent-death signal, so set it again.
 
 
 def confine(role: str, needs: Iterable[Need], log: Log) -> None:
-    """Enter the confinement. Called after `give_up`, so that the policy has to allow nothing of root. This process may have threads only
-    from here on."""
+    """Enter the confinement (sandbox) of this role.
+
+    Call this after `drop_privileges`, so that the policy need not allow anything that requires root. The process must
+    not start threads before this call.
+    """
     confinement.enter_and_tell(role, needs, log)
     memory.keep_small()
 
@@ -95,6 +103,6 @@ def confine(role: str, needs: Iterable[Need], log: Log) -> None:
 def _share(directory: Path, group: int) -> None:
     directories.make(directory, 0o700)
     os.chown(directory, 0, group)
-    os.chmod(directory, 0o2750)  # what is made there later belongs to the group, too
+    os.chmod(directory, 0o2750)  # With the setgid bit, files created later belong to the group too.
     for each in directory.iterdir():
         os.chown(each, -1, group, follow_symlinks=False)

@@ -12,12 +12,12 @@ NAME = "engine"
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """The engine that is wanted from `at` on (BOOTTIME)."""
+    """A request to run `engine` from the time `at` on (BOOTTIME ns)."""
 
     engine: str
     at: int
 
 
 def want(run: Path, wanted: Wanted) -> None:
-    """Tell the supervisor which engine is wanted. Raises OSError."""
+    """Write the request for the supervisor. Raises OSError."""
     run_reserve.write(run / NAME, msgspec.json.encode(wanted), 0o644)

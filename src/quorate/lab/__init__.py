@@ -1,7 +1,8 @@
-"""Whole machines as namespaces of this one, with power, cables, a client outside and observers inside: for `quorate demo`,
-`quorate lab`, tests and measurements.
+"""The lab: test cluster nodes that run as Linux namespaces on this machine.
 
-Needs root and Linux. `lab.Laboratory` and `plan.Plan` know nothing of what runs in the nodes; `stacks` does.
+It emulates power and network cables, and measures availability with an external client and with observers inside the
+nodes. It is used by `quorate demo`, `quorate lab`, the tests and the benchmarks, and needs root on Linux.
+`lab.Laboratory` and `plan.Plan` are independent of the software that runs in the nodes; `stacks` knows about that.
 """
 
 from .lab import Laboratory, needs

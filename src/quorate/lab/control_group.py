@@ -1,6 +1,6 @@
-"""A node's control group: inside it looks like the machine's own, as `/sys/fs/cgroup` of a machine that has booted.
+"""The cgroup of a lab node. Inside the node it looks like the root cgroup in `/sys/fs/cgroup` of a real machine.
 
-Only root of the host can make one. Without it a node runs as on a machine without control groups.
+Only the host's root user can create one. Without it, the node runs like a machine that has no cgroups.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ import os
 import time
 
 PREFIX = "quorate-lab-"
-STALE_S = 60.0  # an empty group of this age belongs to a laboratory that was killed
+STALE_S = 60.0  # An empty cgroup of this age was left behind by a lab that was killed.
 
 
 class ControlGroup:
-    """The control group of a node. It is made below the group of this process; `is_there` says whether it could be."""
+    """The cgroup of a node, created below the cgroup of this process. `is_there` says whether that succeeded."""
 
     def __init__(self, name: str) -> None:
         self.name = PREFIX + name
@@ -21,7 +21,7 @@ class ControlGroup:
         try:
             self._above = os.open(
                 _own(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
-            )  # found when the mounts have changed
+            )  # A descriptor stays usable after the mounts have changed.
             self._sweep()
             os.mkdir(self.name, dir_fd=self._above)
             self.is_there = True
@@ -34,7 +34,7 @@ class ControlGroup:
         os.close(descriptor)
 
     def remove(self) -> None:
-        """Remove the control group. Called when nothing of the node is left."""
+        """Remove the cgroup. Call this when all processes of the node have exited."""
         if self.is_there:
             self._remove(self.name)
 
@@ -44,7 +44,7 @@ class ControlGroup:
                 self._remove(name)
 
     def _remove(self, name: str) -> None:
-        """What is in use stays."""
+        """Remove a cgroup and its descendants, except those that are still in use."""
         for _, folders, _, place in os.fwalk(name, topdown=False, dir_fd=self._above):
             for folder in folders:
                 _rmdir(folder, place)
@@ -59,7 +59,7 @@ def _rmdir(name: str, place: int) -> None:
 
 
 def _own() -> str:
-    """Where the group of this process is. Raises FileNotFoundError."""
+    """Return the directory of this process's cgroup. Raises FileNotFoundError."""
     with open("/proc/self/cgroup") as file:
         path = next((line.strip()[3:] for line in file if line.startswith("0::")), None)
     with open("/proc/mounts") as file:

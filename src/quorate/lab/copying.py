@@ -1,7 +1,9 @@
-"""Copies directories of this machine to a node's disk. Other users can write parts of the source, also while it is copied.
+"""Copies directories of this machine to a lab node's disk, safely even if other users modify the source during the
+copy.
 
-So each entry is opened once, relative to its open directory and without following a link, and is judged by what was opened. No copy has
-more rights than its source: it keeps its owner, and loses setuid, setgid and file capabilities. Devices, pipes and sockets are left out.
+Each entry is opened once, relative to its open parent directory and without following symlinks, and is then examined
+through that descriptor. A copy never has more privileges than its source: it keeps its owner, and loses setuid, setgid
+and file capabilities. Devices, pipes and sockets are skipped.
 """
 
 from __future__ import annotations
@@ -15,19 +17,20 @@ from collections.abc import Iterator
 
 from . import own_root
 
-_DEPTH_MAX = 64  # no settings are nested so deeply; what is below is left out
-_GONE_OR_CLOSED = (errno.ENOENT, errno.EACCES, errno.ESTALE)  # as while a package is being installed, or without root
+_DEPTH_MAX = 64  # No configuration is nested this deeply. Anything deeper is skipped.
+# These occur while a package is being installed, or without root.
+_GONE_OR_CLOSED = (errno.ENOENT, errno.EACCES, errno.ESTALE)
 _ACLS = ("system.posix_acl_access", "system.posix_acl_default")
 
 
 def copy_settings(source: str, target: str) -> None:
-    """Copy a directory with its files and links, without what vanishes meanwhile or may not be read. Raises OSError."""
+    """Copy a directory with its files and symlinks, skipping entries that vanish or are unreadable. Raises OSError."""
     with _opened(source, os.O_PATH | os.O_DIRECTORY) as handle:
         _copy(handle, source, target, _DEPTH_MAX, with_files=True)
 
 
 def copy_directories(source: str, target: str, depth: int) -> None:
-    """Copy directories with owner and mode, without files, `depth` levels down. Raises OSError."""
+    """Copy a directory tree `depth` levels deep, with owners and modes but without files. Raises OSError."""
     with _opened(source, os.O_PATH | os.O_DIRECTORY) as handle:
         _copy(handle, source, target, depth, with_files=False)
 
@@ -42,7 +45,7 @@ def _opened(name: str, flags: int, directory: int | None = None) -> Iterator[int
 
 
 def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool) -> None:
-    """Copy what `handle` refers to. `source` is its name, which is never opened again."""
+    """Copy the entry that the descriptor `handle` refers to. `source` is its path, which is never opened again."""
     status, pinned = os.fstat(handle), f"/proc/self/fd/{handle}"
     mode = stat.S_IMODE(status.st_mode)
     if stat.S_ISDIR(status.st_mode):
@@ -73,7 +76,11 @@ def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool
 
 
 def _set_owner(target: str, source: str, status: os.stat_result) -> None:
-    """Give the copy the owner of its source. A user namespace shows the machine's users as nobody: then only handed-in owners count."""
+    """Give the copy the owner of its source.
+
+    In a user namespace the host's users appear as nobody, so there only the owners passed in through `own_root.OWNERS`
+    are used.
+    """
     if own_root.OWNERS not in os.environ:
         if os.geteuid() == 0:
             os.lchown(target, status.st_uid, status.st_gid)
@@ -90,5 +97,5 @@ def _copy_acls(source: str, target: str) -> None:
                 errno.ENODATA,
                 errno.ENOTSUP,
                 errno.EINVAL,
-            ):  # it has none, or names users of another namespace
+            ):  # The source has no ACL, or its ACL names users of another namespace.
                 raise

@@ -1,6 +1,7 @@
-"""`quorate demo`: three nodes, a web server behind a floating address, the active node is killed.
+"""`quorate demo`: start three nodes with a web server behind a virtual IP (floating IP), then kill the active node.
 
-Prints what happens and ends with `outage: N.NN s (...)` and exit code 0, or with what went wrong and 1.
+It prints what happens. On success it ends with `outage: N.NN s (...)` and exit code 0; otherwise with the error and
+exit code 1.
 """
 
 from __future__ import annotations
@@ -27,12 +28,13 @@ from .stacks.configuration import WEB_RESOURCES, plain_server, plain_server_file
 from .stacks.quorate import BIN
 from .timeline import Holding, Outage
 
-# The story of a fault, from what the laboratory, the nodes' logs, the observers and the client wrote down. Pure.
+# Pure functions that build the timeline of a fault from the records of the lab, the nodes' logs, the observers and the
+# client.
 
 
 LOG_LINE = re.compile(r"^(\d{4}-\d\d-\d\dT[\d:.]+)Z (\S+) (\S+) (\S+) ([a-z-]+): (.*)$")
 
-# What of a node's log belongs to the story of a lost node, in the words of the log itself.
+# The codes of the log messages that belong in the timeline of a lost node.
 CODES = (
     "link-down",
     "view-changed",
@@ -47,13 +49,15 @@ CODES = (
 
 
 class StoryStep(msgspec.Struct, frozen=True, order=True):
-    at: int  # BOOTTIME ns
-    who: str
-    what: str
+    """One line of the printed timeline."""
+
+    at: int  # In nanoseconds of CLOCK_BOOTTIME.
+    who: str  # The node, device or client that the event comes from.
+    what: str  # The description of the event.
 
 
 def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterable[str] = CODES) -> list[StoryStep]:
-    """Lines of a node's log with one of the codes, written at or after `since`."""
+    """Return a step for each line in a node's log that has one of `codes` and was written at or after `since`."""
     wanted = frozenset(codes)
     found = []
     for line in text.splitlines():
@@ -62,13 +66,13 @@ def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterabl
             continue
         wall = datetime.datetime.fromisoformat(match[1] + "+00:00")
         at = round(wall.timestamp() * 1_000_000) * 1000 - wall_minus_boottime_ns
-        if at >= since - 1_000_000:  # the log has milliseconds
+        if at >= since - 1_000_000:  # The log has only millisecond resolution.
             found.append(StoryStep(max(at, since), match[2], f"{match[5]}: {match[6]}"))
     return found
 
 
 def first_of_each(steps: Iterable[StoryStep]) -> list[StoryStep]:
-    """The first of the lines that several nodes wrote about the same thing; the same node's repetitions are dropped."""
+    """Keep only the first of the steps with the same text, whether several nodes logged it or one node repeated it."""
     seen: set[str] = set()
     kept = []
     for step in sorted(steps):
@@ -79,6 +83,7 @@ def first_of_each(steps: Iterable[StoryStep]) -> list[StoryStep]:
 
 
 def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[StoryStep]:
+    """Return a step for each request to the fence device, and each confirmation, at or after `since`."""
     found = []
     for event in events:
         if event["t"] < since:
@@ -109,6 +114,7 @@ def _client_steps(outage: Outage) -> list[StoryStep]:
 
 
 def story_text(steps: Iterable[StoryStep], zero: int) -> str:
+    """Format the steps as a timeline, with times relative to `zero`."""
     return "\n".join(f"  {(step.at - zero) / 1e9:+8.3f} s  {step.who:7} {step.what}" for step in sorted(steps))
 
 
@@ -116,12 +122,12 @@ NAME = "demo"
 IP_AGENT = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
 NODES = ("n1", "n2", "n3")
 SETTINGS = "/etc/quorate/quorate.toml"
-BUSY_LOAD = 2  # for each processor
+BUSY_LOAD = 2  # Per CPU.
 STACKS: dict[str, type[QuorateStack]] = {"heartbeat": QuorateStack, "corosync": QuorateCorosyncStack}
 
 
 class DemoError(Exception):
-    """The demonstration did not show what it should; the text says what was seen."""
+    """The demonstration did not go as expected. The message says what happened instead."""
 
 
 def say(text: str) -> None:
@@ -133,7 +139,7 @@ def has_nginx() -> bool:
 
 
 def bring_up(stack: QuorateStack, lab: Laboratory) -> str:
-    """Start the cluster and the service; the node that serves."""
+    """Start the cluster and the service, and return the name of the node that serves."""
     say(f"Starting three nodes ({', '.join(NODES)}), each with its own network, processes, /etc, /var/lib and boot id")
     began = boottime_ns()
     lab.power_on()
@@ -157,7 +163,7 @@ def bring_up(stack: QuorateStack, lab: Laboratory) -> str:
 
 
 def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
-    """Cut the active node's power and tell what followed; the line about the outage."""
+    """Cut the power of the active node and print what follows. Return the summary line about the outage."""
     time.sleep(1)
     survivors = [node for node in NODES if node != victim]
     say("")
@@ -193,7 +199,11 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
 
 
 def judge(lab: Laboratory, victim: str, struck: int) -> None:
-    """What must be true besides the client's being served again."""
+    """Raise DemoError unless the victim was fenced before its address failed over, and no two nodes held the address at
+    once.
+
+    `struck` is the time of the power cut.
+    """
     confirmed = [
         event["t"]
         for event in lab.events()
@@ -222,7 +232,7 @@ def explain_failure(stack: QuorateStack, lab: Laboratory) -> None:
 
 
 def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
-    """A login link to a node's console, through a relay process that ends with the laboratory."""
+    """Return a login link to a node's console. It goes through a relay process that exits when the lab does."""
     ports = [f"{name}={CONSOLE_PORT + number}" for number, name in enumerate(lab.plan.nodes, 1)]
     relay = subprocess.Popen(
         python.module("quorate.lab.relay", lab.directory, *ports),
@@ -248,6 +258,7 @@ def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
 
 
 def missing() -> str | None:
+    """Return a message if the resource agents are not installed, and otherwise None."""
     if not os.path.exists(IP_AGENT):
         package = "resource-agents (on Ubuntu resource-agents-base)"
         return f"The resource agents are not installed (there is no {IP_AGENT}): apt-get install {package}."
@@ -255,7 +266,7 @@ def missing() -> str | None:
 
 
 def show(engine: str, keep: bool, console: bool = False) -> int:
-    """Run the demonstration, and return the exit code. `console`: also start the console of a cluster that is kept."""
+    """Run the demonstration and return the exit code. With `console`, also start the console of a cluster that is kept."""
     if engine not in STACKS:
         say(f"The engine {engine} is not known; use one of {', '.join(sorted(STACKS))}.")
         return 1
@@ -270,7 +281,7 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
             text, mode = plan.files[SETTINGS]
             plan.files[SETTINGS] = f'{text}[console]\nlisten = "127.0.0.1:{CONSOLE_PORT}"\n', mode
         if keep and NAME in left_up():
-            Laboratory.named(NAME).close()  # of an earlier demonstration
+            Laboratory.named(NAME).close()  # Left over from an earlier demonstration.
         lab = Laboratory(plan, detached=keep, name=NAME if keep else None)
         line = strike(stack, lab, bring_up(stack, lab))
     except (LaboratoryError, StackError, DemoError) as error:

@@ -1,9 +1,10 @@
-"""The process that owns a laboratory: bridges, nodes, cables, the power switch and the client outside.
+"""The supervisor process of a lab (the keeper). It owns the bridges, nodes, serial cables, emulated fence device and
+external client.
 
-Started as `python -m quorate.lab.keeper DIRECTORY [--detached]`. It lives in network, mount and process namespaces of
-its own, so that nothing of the laboratory is seen on the host and the kernel ends all of it when the keeper ends,
-however it ends. The keeper ends with the process that started it, unless detached. Orders come as JSON lines on
-DIRECTORY/control.
+It is started as `python -m quorate.lab.keeper DIRECTORY [--detached]`. It runs in its own network, mount and PID
+namespaces, so nothing of the lab is visible on the host, and the kernel destroys all of it when this process exits for
+any reason. Unless it is detached, it exits with the process that started it. It accepts commands as JSON lines on the
+socket DIRECTORY/control.
 """
 
 from __future__ import annotations
@@ -25,10 +26,11 @@ from .machine import HERE, IsolatedProcess, LaboratoryError, Machine, ip
 from .observer import be_punctual
 from .plan import CLIENT, Plan
 
-# The power switch that fence agents talk to: it really cuts a node's power, and confirms only when nothing of it is left.
-# One Unix socket for each node (bound into it at /run/laboratory/power), so that the switch knows who asks and can be made unreachable
-# for one node. A request is a line `ACTION [PLUG]`, the answer lines: `ok`, `on`, `off`, names, or `error TEXT`. Modes of a plug, for
-# tests: ok, slow (takes 4 s), fail (says no), hang (no answer), lie (says ok, does nothing).
+# The emulated fence device that fence agents talk to. It really cuts a node's power, and confirms only when nothing of
+# the node is left. Each node has its own Unix socket (bind-mounted at /run/laboratory/power), so the device knows who
+# is asking and can be made unreachable for one node. A request is the line `ACTION [PLUG]`. The reply is `ok`, `on`,
+# `off`, a list of names, or `error TEXT`. For tests, a plug can be in one of these modes: ok, slow (takes 4 s), fail
+# (returns an error), hang (never replies), lie (replies ok but does nothing).
 
 
 MODES = ("ok", "slow", "fail", "hang", "lie")
@@ -36,6 +38,8 @@ SLOW_SECONDS = 4.0
 
 
 class PowerSwitch:
+    """The lab's emulated fence device, with one plug for each node."""
+
     def __init__(self, machines: dict[str, Machine], delay_s: float, boot_s: float, log: Callable[..., None]) -> None:
         self._machines = machines
         self._delay_s = delay_s
@@ -44,9 +48,10 @@ class PowerSwitch:
         self._modes: dict[str, str] = {}
         self._servers: list[asyncio.Server] = []
         self._restarts: set[asyncio.Task[None]] = set()
-        self._orders: Counter[str] = Counter()  # a later order for a machine is the one that counts
+        self._orders: Counter[str] = Counter()  # A later request for a machine supersedes an earlier one.
         self.unreachable: set[str] = set()
-        self.unplugged: set[str] = set()  # machines that no order can start: the switch closes, and no power comes
+        # Machines that the device cannot start: it switches on, but no power arrives.
+        self.unplugged: set[str] = set()
 
     def set_mode(self, plug: str | None, mode: str) -> None:
         if mode not in MODES:
@@ -63,13 +68,14 @@ class PowerSwitch:
                 writer.write(answer.encode() + b"\n")
                 await writer.drain()
             except (ConnectionError, BrokenPipeError):
-                pass  # the asker died meanwhile, perhaps by our own hand
+                pass  # The requester died in the meantime, perhaps because this request fenced it.
             finally:
                 writer.close()
 
         self._servers.append(await asyncio.start_unix_server(serve, path))
 
     async def answer(self, asker: str, words: list[str]) -> str:
+        """Execute the request `words` from the node `asker`, and return the reply."""
         if asker in self.unreachable:
             await asyncio.sleep(3600)
         match words:
@@ -107,11 +113,13 @@ class PowerSwitch:
         return "ok"
 
     def ordered(self, plug: str) -> None:
-        """Note that somebody switches the machine on or off, here or by hand: a boot that is still to come is not wanted any more."""
+        """Record a power request for a machine, through this device or by hand. This cancels any boot that is still
+        scheduled.
+        """
         self._orders[plug] += 1
 
     def boot_later(self, machine: Machine, asker: str) -> None:
-        """Boot the machine after the plan's boot time, unless another order for it comes first."""
+        """Boot the machine after the plan's boot time, unless another power request for it arrives first."""
         task = asyncio.create_task(self._start_again(machine, asker, self._orders[machine.name]))
         self._restarts.add(task)
         task.add_done_callback(self._restarts.discard)
@@ -127,7 +135,7 @@ class PowerSwitch:
             self._log("power", node=machine.name, on=True, by=asker)
 
 
-# A null-modem cable between two nodes: two pseudo-terminals and a pump that is as slow as the line.
+# A null-modem cable between two nodes: two pseudo-terminals, and a copy loop that is throttled to the line speed.
 
 
 BYTES_PER_SECOND = 11_520  # 115,200 baud, 8N1
@@ -135,8 +143,11 @@ CHUNK = 256
 
 
 class _NullModem:
-    """A serial cable between two nodes, made of two pseudo-terminals. `devices[node]` is the path to be bound into the node. The slaves
-    stay open here, so that a node may come and go."""
+    """A serial cable between two nodes, made of two pseudo-terminals.
+
+    `devices[node]` is the path to bind-mount into the node. The slave ends stay open in this process, so that a node
+    can reboot.
+    """
 
     def __init__(self, name: str, ends: tuple[str, str]) -> None:
         self.name = name
@@ -167,7 +178,7 @@ class _NullModem:
             try:
                 os.write(target, data)
             except BlockingIOError:
-                pass  # nobody reads at the other end: a line has no memory
+                pass  # The other end is not reading, and a serial line does not buffer.
         self._loop.remove_reader(source)
         self._loop.call_later(len(data) / BYTES_PER_SECOND, self._loop.add_reader, source, self._pump, number)
 
@@ -176,6 +187,8 @@ Answer = Any
 
 
 class Keeper:
+    """The state of a running lab, and its control socket. A command with the op `X` is executed by the method `do_X`."""
+
     def __init__(self, directory: str, plan: Plan) -> None:
         self.directory = directory
         self.plan = plan
@@ -191,12 +204,13 @@ class Keeper:
                 devices[plan.watchdog] = f"{directory}/{node}/watchdog"
             self.machines[node] = Machine(plan, node, directory, devices, self.on_node_ended)
         if plan.direct:
-            one, other = self.machines.values()  # a cable has two ends
+            one, other = self.machines.values()  # Direct cables imply exactly two nodes.
             one.faces, other.faces = other, one
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
         self.client: IsolatedProcess | None = None
         self.stopped = asyncio.Event()
-        self._events = open(f"{directory}/events.log", "a", buffering=1)  # noqa: SIM115 - open as long as the keeper
+        # It stays open for the life of the process.
+        self._events = open(f"{directory}/events.log", "a", buffering=1)  # noqa: SIM115
 
     def log(self, event: str, **fields: object) -> None:
         self._events.write(json.dumps({"t": kernel.boottime_ns(), "event": event, **fields}) + "\n")
@@ -235,17 +249,18 @@ class Keeper:
         try:
             await self.serve_orders(reader, writer)
         except (asyncio.CancelledError, ConnectionError):
-            pass  # the laboratory is closed, or whoever gave orders is gone
+            pass  # The lab is closing, or the client has disconnected.
         finally:
             writer.close()
 
     async def serve_orders(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Execute the commands that arrive on one control connection."""
         while line := await reader.readline():
             try:
                 order = json.loads(line)
                 handler: Callable[..., Awaitable[Answer]] = getattr(self, "do_" + order.pop("op"))
                 answer = {"result": await handler(**order)}
-            except Exception as error:  # reported to whoever gave the order
+            except Exception as error:  # It is reported to the client.
                 answer = {"error": f"{type(error).__name__}: {error}"}
             writer.write(json.dumps(answer).encode() + b"\n")
             await writer.drain()
@@ -283,7 +298,7 @@ class Keeper:
             await self.machines[node].set_link(self.plan.networks.index(network), up)
 
     async def do_one_way(self, source: str, network: str, blocked: bool) -> None:
-        """Drop what `source` sends on `network` while it still hears the others."""
+        """Drop what `source` sends on `network`, while it still receives from the others."""
         machine = self.machines[source]
         if machine.process is None:
             raise LaboratoryError(f"{source} is off")
@@ -299,7 +314,7 @@ class Keeper:
         await self.inside(machine.process, "nft", rules)
 
     async def do_drop(self, paths: list[tuple[str, str, str]]) -> None:
-        """Make the bridges drop the frames of exactly these paths: (source, target, network)."""
+        """Make the bridges drop the frames on exactly these paths, each given as (source, target, network)."""
         self.log("drop", paths=paths)
         rules = [
             "add table bridge drops",
@@ -319,6 +334,7 @@ class Keeper:
         self.log("pause", node=node, paused=paused)
 
     async def inside(self, process: IsolatedProcess, *argv: str) -> None:
+        """Run a command in the network namespace of `process`."""
         await self.execute("nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv)
 
     async def execute(self, *argv: str) -> None:

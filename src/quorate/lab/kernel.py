@@ -1,4 +1,6 @@
-"""The few kernel calls that Python 3.11 lacks: namespaces, mounts, the parent-death signal, and the BOOTTIME clock."""
+"""Wrappers for the few system calls that the lab needs and Python 3.11 lacks: namespaces, mounts, the parent-death
+signal, BOOTTIME.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +20,15 @@ MS_BIND = 4096
 MS_REC = 16384
 MS_PRIVATE = 1 << 18
 
-MOUNT_SETATTR = 442  # the system call's number, the same on all machines; the C library may not have it yet
+# The system call number, which is the same on all architectures. libc may have no wrapper yet.
+MOUNT_SETATTR = 442
 MOUNT_ATTR_RDONLY = 1
 AT_RECURSIVE = 0x8000
 
 PR_SET_PDEATHSIG = 1
 
-PAUSE, RESUME = signal.SIGUSR1, signal.SIGUSR2  # what the keeper sends to the init process of a node
+# The lab's supervisor sends these to the init process of a node.
+PAUSE, RESUME = signal.SIGUSR1, signal.SIGUSR2
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -57,7 +61,7 @@ def bind(source: str, target: str) -> None:
 
 
 def set_writable(path: str, writable: bool) -> None:
-    """What is mounted there, and all below it."""
+    """Make the mount at `path`, and all mounts below it, writable or read-only."""
     set_, clear = (0, MOUNT_ATTR_RDONLY) if writable else (MOUNT_ATTR_RDONLY, 0)
     attributes = (ctypes.c_uint64 * 4)(set_, clear, 0, 0)  # struct mount_attr
     result = _libc.syscall(
@@ -72,10 +76,13 @@ def set_writable(path: str, writable: bool) -> None:
 
 
 def die_with_parent(number: int = signal.SIGKILL) -> None:
-    """The signal comes when the thread that made this process ends; so processes are made in main threads only."""
+    """Have the kernel send this process a signal when its parent exits.
+
+    The signal is sent when the parent *thread* exits, so such processes must be started from a main thread.
+    """
     parent = os.getppid()
     _checked(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl")
-    if os.getppid() != parent:  # it died in between
+    if os.getppid() != parent:  # The parent exited before the prctl call.
         os.kill(os.getpid(), number)
 
 

@@ -1,8 +1,11 @@
-"""A laboratory as its user sees it: `Laboratory(plan)`, orders to the keeper, commands inside nodes, records.
+"""The client API of the lab (a test cluster in namespaces): start one, inject faults, run commands in nodes and read
+its records.
 
-with Laboratory(Plan(nodes=("n1", "n2"))) as lab:
-    lab.power_on("n1", "n2")
-    lab.run("n1", ["ping", "-c1", "n2"])
+Commands go to the lab's supervisor process (the keeper, in `keeper`).
+
+    with Laboratory(Plan(nodes=("n1", "n2"))) as lab:
+        lab.power_on("n1", "n2")
+        lab.run("n1", ["ping", "-c1", "n2"])
 """
 
 from __future__ import annotations
@@ -30,17 +33,21 @@ from .machine import LaboratoryError
 from .plan import Plan
 from .timeline import Holding, Outage, Request, holdings, longest_outage, overlaps, parse_requests
 
-PLACE = "/var/tmp"  # a disk, so that fsync costs what it costs
-NAMED = "q-lab-"
+# Where the labs' directories are created. It is on a real disk, so that fsync has a realistic cost.
+PLACE = "/var/tmp"
+NAMED = "q-lab-"  # The prefix of the directory of a named lab.
 PATIENCE_SECONDS = (
-    120.0  # what everything that is waited for is given at least: a busy machine is no fault of the nodes
+    120.0  # The lower bound of every timeout, so that a busy host does not count as a failure of the nodes.
 )
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_OWN = os.path.dirname(__file__) + "/"  # where the programs are that every node has: its init and the observer
+# The directory of the programs that run in every node: init and the observer.
+_OWN = os.path.dirname(__file__) + "/"
 
 
 def typed() -> str:
-    """How the user types `quorate`: by its place, where the shell would not find this one (in a checkout)."""
+    """Return how the user must type `quorate`: with its path if the shell would not find this executable, as in a
+    checkout.
+    """
     this, found = sys.argv[0], shutil.which("quorate")
     if os.path.basename(this) != "quorate" or (found is not None and os.path.realpath(found) == os.path.realpath(this)):
         return "quorate"
@@ -48,7 +55,7 @@ def typed() -> str:
 
 
 def needs() -> str | None:
-    """What is missing for a laboratory here, as a sentence, or None."""
+    """Return a sentence that says what this machine lacks to run a lab, or None."""
     if sys.platform != "linux":
         return "The laboratory needs Linux (namespaces)."
     if os.geteuid() != 0:
@@ -60,21 +67,21 @@ def needs() -> str | None:
 
 
 def controls() -> list[str]:
-    """Sockets of this user's laboratories."""
+    """Return the control sockets of this user's labs."""
     return [path for path in sorted(glob.glob(f"{PLACE}/q-*/control")) if _is_own(os.path.dirname(path))]
 
 
 def left_up() -> list[str]:
-    """Names of the laboratories that were left up."""
+    """Return the names of the named labs that were left running."""
     found = (os.path.basename(directory) for directory in Laboratory.all_existing())
     return [name.removeprefix(NAMED) for name in found if name.startswith(NAMED)]
 
 
 def make_named(name: str) -> str:
-    """The directory of a new laboratory, which keeps others from taking its name."""
+    """Create the directory of a new named lab, which reserves the name, and return its path."""
     if not name.replace("-", "").replace("_", "").isalnum() or len(name) > 32:
         raise LaboratoryError(f"A laboratory cannot be called {name!r}: take at most 32 letters, digits, - and _")
-    up = left_up()  # removes what one that died has left
+    up = left_up()  # Also removes what a crashed lab has left behind.
     directory = f"{PLACE}/{NAMED}{name}"
     try:
         os.mkdir(directory, 0o700)
@@ -90,16 +97,21 @@ def make_named(name: str) -> str:
 
 
 def _is_own(directory: str) -> bool:
-    """Whether a directory is this user's alone. Every user may make files beside it."""
+    """Return whether a directory belongs to this user and nobody else can write to it. Any user can create files next
+    to it.
+    """
     try:
         found = os.lstat(directory)
     except FileNotFoundError:
-        return False  # it has just been removed
+        return False  # It has just been removed.
     return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o022
 
 
 class Laboratory:
-    """A running laboratory, as commands and tests use it. `name`: of one that is left up; two cannot have the same."""
+    """A connection to a running lab, as commands and tests use it. It starts a new lab unless `directory` is given.
+
+    `name` identifies a lab that is left running, and must be unique.
+    """
 
     def __init__(
         self, plan: Plan, *, detached: bool = False, directory: str | None = None, name: str | None = None
@@ -111,12 +123,13 @@ class Laboratory:
         self.directory = directory or (
             make_named(name) if name else tempfile.mkdtemp(prefix=f"q-{os.getpid()}-", dir=PLACE)
         )
-        os.chmod(self.directory, 0o700)  # the nodes reach their disks through bind mounts
+        os.chmod(self.directory, 0o700)  # The nodes reach their disks through bind mounts.
         self._detached = detached
         self._control: socket.socket | None = None
         self._file: Any = None
         self._keeper: subprocess.Popen[bytes] | None = None
-        self._processes: list[subprocess.Popen[Any]] = []  # made by popen; they end with their nodes
+        # Started by `popen`. They are killed with their nodes.
+        self._processes: list[subprocess.Popen[Any]] = []
         if directory is None:
             self._start()
         self._connect()
@@ -140,11 +153,14 @@ class Laboratory:
 
     @staticmethod
     def all_existing() -> list[str]:
-        """Directories of laboratories that were left up on purpose; what one that died left on the disk is removed."""
+        """Return the directories of the labs that were deliberately left running, and remove what crashed ones have
+        left on disk.
+        """
         found = []
-        for path in controls():  # who is led into the nodes of another user runs that user's programs
+        # Only this user's: entering another user's nodes would run that user's programs.
+        for path in controls():
             if not os.path.exists(f"{os.path.dirname(path)}/detached"):
-                continue  # belongs to a run that will end it
+                continue  # It belongs to a run that will stop it.
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
                 try:
                     probe.connect(path)
@@ -200,18 +216,19 @@ class Laboratory:
         self.close(keep_records=error is not None and bool(os.environ.get("QUORATE_KEEP_RECORDS")))
 
     def close(self, keep_records: bool = False) -> None:
-        """Power off, remove everything. Were this never called, the kernel would still end all of it with the
-        keeper."""
+        """Power off all nodes and remove everything. If this is never called, the kernel still destroys the lab when
+        the keeper exits.
+        """
         if self._control is None:
             return
         try:
             self.order("close")
         except LaboratoryError:
-            pass  # already gone; what follows removes the rest
+            pass  # The keeper has already exited. The code below removes the rest.
         try:
             self._file.close()
         except OSError:
-            pass  # the order above could not be written
+            pass  # The close command could not be written.
         self._control.close()
         self._control = None
         if self._keeper is not None:
@@ -229,13 +246,14 @@ class Laboratory:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def leave(self) -> None:
-        """End this connection to a laboratory that another keeps up."""
+        """Disconnect from a lab and leave it running."""
         if self._control is not None:
             self._file.close()
             self._control.close()
             self._control = None
 
     def order(self, op: str, **fields: Any) -> Any:
+        """Send a command to the keeper and return its result."""
         try:
             self._file.write(json.dumps({"op": op, **fields}).encode() + b"\n")
             self._file.flush()
@@ -254,11 +272,13 @@ class Laboratory:
             self.order("power", node=node, on=True)
 
     def power_off(self, node: str) -> None:
-        """A power cut: every process is killed at once, the interfaces are gone. Returns when that is so."""
+        """Cut a node's power: all its processes are killed at once and its interfaces are removed. Returns when that is
+        complete.
+        """
         self.order("power", node=node, on=False)
 
     def unplug(self, node: str) -> None:
-        """A power cut that lasts: the power switch cannot start the machine, only `power_on` can."""
+        """Cut a node's power so that the fence device cannot start it again. Only `power_on` can."""
         self.order("power", node=node, on=False, unplugged=True)
 
     def is_on(self, node: str) -> bool:
@@ -281,12 +301,17 @@ class Laboratory:
         self.order("one_way", source=source, network=network, blocked=False)
 
     def drop(self, paths: Iterable[tuple[str, str, str]]) -> None:
-        """Drop the frames of exactly these paths, as a failing network switch does: the interfaces keep their carrier, the sender gets no
-        error, and a reboot changes nothing. A path is (source, target, network); source and target are nodes or `plan.CLIENT`."""
+        """Drop the frames on exactly these paths, as a failing network switch does.
+
+        The interfaces keep their carrier, the sender gets no error, and a reboot changes nothing. A path is (source,
+        target, network), where source and target are nodes or `plan.CLIENT`.
+        """
         self.order("drop", paths=sorted(paths))
 
     def pause(self, node: str) -> None:
-        """Stop all processes of the node and its watchdog, like a paused virtual machine. No process of `popen` may run in the node."""
+        """Stop all processes of the node and its watchdog, like a paused virtual machine. No process from `popen` may
+        be running in the node.
+        """
         self.order("pause", node=node, paused=True)
 
     def resume(self, node: str) -> None:
@@ -314,8 +339,9 @@ class Laboratory:
         return {"PATH": PATH, "HOME": "/root", "LC_ALL": "C.UTF-8", **self.plan.environment}
 
     def popen(self, node: str, argv: Sequence[str], **options: Any) -> subprocess.Popen[Any]:
-        """A process in the node. Not for one that will be stopped by a signal: nsenter would stop with it, and reap
-        nothing."""
+        """Start a process in a node. Do not use this for one that will be stopped by a signal: nsenter would stop too,
+        and reap nothing.
+        """
         process = subprocess.Popen(self.enter_command(node) + list(argv), env=self.environment(), **options)
         self._processes.append(process)
         return process
@@ -323,7 +349,7 @@ class Laboratory:
     def run(
         self, node: str, argv: Sequence[str], *, check: bool = True, timeout: float = 60, input: str | None = None
     ) -> subprocess.CompletedProcess[str]:
-        """Run a command on a node. `timeout`: at least `PATIENCE_SECONDS` are given."""
+        """Run a command in a node. `timeout` is raised to at least `PATIENCE_SECONDS`."""
         done = subprocess.run(
             self.enter_command(node) + list(argv),
             env=self.environment(),
@@ -340,15 +366,18 @@ class Laboratory:
         return done
 
     def pids(self, node: str, *words: str) -> list[int]:
-        """Processes of the node, as the host counts; none of one that is off. With words, those whose command line holds every
-        word, without the laboratory's own: its path could hold them."""
+        """Return the host PIDs of a node's processes, or an empty list if the node is off.
+
+        With `words`, return only the processes whose command line contains all of them. The lab's own programs are then
+        excluded, because their path could match by accident.
+        """
         init = self.state(node)["pid"]
         if not init:
             return []
         try:
             namespace = os.readlink(f"/proc/{init}/ns/pid")
         except (FileNotFoundError, ProcessLookupError):
-            return []  # it has self-fenced, or its watchdog has reset it
+            return []  # The node has self-fenced, or its watchdog has reset it.
         found = []
         for name in os.listdir("/proc"):
             if not name.isdigit():
@@ -359,7 +388,7 @@ class Laboratory:
                 with open(f"/proc/{name}/cmdline", "rb") as file:
                     line = file.read().replace(b"\0", b" ").decode(errors="replace")
             except OSError:
-                continue  # it ended meanwhile
+                continue  # The process has exited in the meantime.
             if line and all(word in line for word in words) and not (words and _OWN in line):
                 found.append(int(name))
         return sorted(found)
@@ -369,12 +398,15 @@ class Laboratory:
         if not pids:
             raise LaboratoryError(f"{node}: no process {' '.join(words)}")
         for pid in pids:
-            with contextlib.suppress(ProcessLookupError):  # it ended meanwhile, perhaps with its parent
+            # It has exited in the meantime, perhaps with its parent.
+            with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
         return pids
 
     def read(self, node: str, path: str) -> str:
-        """A file on the node's disk (/etc, /var/lib, /var/log), also while it is off."""
+        """Return the content of a file on the node's disk (/etc, /var/lib or /var/log). This also works while the node
+        is off.
+        """
         for place, name in (("/etc/", "etc/"), ("/var/lib/", "lib/"), ("/var/log/", "log/")):
             if path.startswith(place):
                 with open(os.path.join(self.directory, node, name, path[len(place) :]), errors="replace") as file:
@@ -382,8 +414,11 @@ class Laboratory:
         raise LaboratoryError(f"{path} is not on a node's disk")
 
     def client_start(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
-        """Start a client that keeps asking an address by HTTP. `every_ms`: an outage is measured to within so much; each request costs the
-        machine about a third of a millisecond."""
+        """Start an external client that sends an HTTP request to `address` every `every_ms`.
+
+        That interval is the resolution with which outages are measured. Each request costs the host about a third of a
+        millisecond.
+        """
         self.order("client_start", address=address, port=port, path=path, every_ms=every_ms)
 
     def client_stop(self) -> None:
@@ -397,7 +432,7 @@ class Laboratory:
             return []
 
     def last_request(self) -> Request | None:
-        """The newest record, without reading the whole file."""
+        """Return the client's latest request, without reading the whole log."""
         try:
             with open(f"{self.directory}/client.log", "rb") as file:
                 file.seek(0, os.SEEK_END)
@@ -408,8 +443,11 @@ class Laboratory:
         return found[-1] if found else None
 
     def await_answer(self, since: int, timeout: float, from_nodes: Iterable[str] | None = None) -> Request:
-        """The first good answer that began after `since` (BOOTTIME ns), from one of the nodes. `timeout`: at least
-        `PATIENCE_SECONDS` are given."""
+        """Wait for a successful request that began after `since` (BOOTTIME ns) and was answered by one of `from_nodes`,
+        and return it.
+
+        `timeout` is raised to at least `PATIENCE_SECONDS`.
+        """
         wanted = None if from_nodes is None else set(from_nodes)
         timeout = max(timeout, PATIENCE_SECONDS)
         deadline = kernel.boottime_ns() + int(timeout * 1e9)
@@ -433,6 +471,7 @@ class Laboratory:
             return [json.loads(line) for line in file if line.endswith("\n")]
 
     def holdings(self, address: str) -> Mapping[str, list[Holding]]:
+        """Return, by node, the periods in which each node held `address`."""
         events = self.events()
         found = {}
         for node in self.plan.nodes:
@@ -446,4 +485,5 @@ class Laboratory:
         return found
 
     def double_holders(self, address: str) -> list[tuple[Holding, Holding]]:
+        """Return the pairs of periods in which two nodes held `address` at the same time."""
         return overlaps(self.holdings(address))

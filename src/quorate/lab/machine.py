@@ -1,4 +1,6 @@
-"""One node as the keeper sees it: a power supply, interfaces, and a state directory that survives power cuts."""
+"""One lab node as the lab's supervisor (`keeper`) sees it: its power, its interfaces, and a state directory that
+survives power cuts.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +23,13 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 
 class LaboratoryError(Exception):
-    """Something of the laboratory itself failed; the text says what and where."""
+    """The lab itself has failed. The message says what and where."""
 
 
 async def ip(*commands: str, may_be_gone: bool = False) -> None:
-    """Run `ip` commands in the keeper's network namespace."""
+    """Run `ip` commands in the supervisor's network namespace. With `may_be_gone`, errors about missing devices are
+    ignored.
+    """
     process = await asyncio.create_subprocess_exec(
         "ip",
         "-force",
@@ -44,18 +48,20 @@ async def ip(*commands: str, may_be_gone: bool = False) -> None:
 
 
 class IsolatedProcess:
-    """A process that lives in namespaces of its own and follows the protocol of `node_init`: child, built, go,
-    ready."""
+    """A process in its own namespaces that follows the startup protocol of `node_init`: child, built, go, ready."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
-        self.pid = 0  # as the keeper counts
-        self.host_pid = 0  # as everybody outside counts
+        self.pid = 0  # In the supervisor's PID namespace.
+        self.host_pid = 0  # In the host's PID namespace.
 
     @property
     def network(self) -> str:
-        """The path of the network namespace, for `ip`: a process id would be looked up in /proc, which counts as the host does, by some
-        versions and by others not."""
+        """The path of the network namespace, for `ip`.
+
+        A PID would be ambiguous: some versions of `ip` look it up in /proc, which has the host's PIDs, and others do
+        not.
+        """
         return f"/proc/{self.host_pid}/ns/net"
 
     @classmethod
@@ -87,7 +93,9 @@ class IsolatedProcess:
         await self.expect("ready", log)
 
     async def end(self) -> None:
-        """End the process. When this returns every process of the namespace is gone: the first process has waited for its init."""
+        """Terminate the process. On return, all processes in its namespace are gone, because the outer process has
+        waited for its init.
+        """
         if self.process.returncode is None:
             self.process.send_signal(signal.SIGTERM)
         try:
@@ -99,8 +107,11 @@ class IsolatedProcess:
 
 
 class Machine:
-    """One node of the laboratory, with its power and its cables. `ended` is told when the node has ended itself, or its watchdog has reset
-    it: its power is on and nothing runs on it."""
+    """One node of the lab, with its power and its cables.
+
+    The callback `ended` is called when the node has self-fenced or its watchdog has reset it. Its power is then still
+    on, but nothing runs on it.
+    """
 
     def __init__(
         self, plan: Plan, name: str, directory: str, devices: dict[str, str], ended: Callable[[str], None]
@@ -111,16 +122,16 @@ class Machine:
         self.name = name
         self.number = plan.nodes.index(name) + 1
         self.directory = os.path.join(directory, name)
-        self.devices = devices  # path in the node -> path here
-        self.cut: set[int] = set()  # networks whose cable is pulled
+        self.devices = devices  # Path in the node -> path on the host.
+        self.cut: set[int] = set()  # The networks whose cable is unplugged.
         self.process: IsolatedProcess | None = None
         self.boots = 0
         self.boot_id = ""
         self._changing = asyncio.Lock()
         self._is_dying = False
-        self.faces: Machine | None = None  # the one at the other end of the plan's direct cables
+        self.faces: Machine | None = None  # The machine at the other end of the plan's direct cables.
         self.watchdog = Watchdog(self._on_watchdog_expiry)
-        self.was_reset = False  # whether the watchdog has ended the latest boot
+        self.was_reset = False  # Whether the watchdog ended the latest boot.
 
     @property
     def is_on(self) -> bool:
@@ -128,28 +139,29 @@ class Machine:
 
     @property
     def is_off(self) -> bool:
-        """Whether nothing of the machine is left, so that a power switch may call it off."""
+        """Whether nothing of the machine is left, so that the fence device may report it as off."""
         return self.process is None and not self._is_dying
 
     @property
     def runs(self) -> bool:
-        """Whether the machine is on, and has not ended itself."""
+        """Whether the machine is on and has not self-fenced or been reset."""
         return self.process is not None and self.process.process.returncode is None
 
     def hardware_address(self, number: int) -> str:
-        """The same after each boot, as a real card's."""
+        """Return the MAC address of an interface. Like that of a real NIC, it is the same after each boot."""
         return f"02:71:00:00:{number:02x}:{self.number:02x}"
 
     def prepare(self) -> None:
-        """The node's disk: a copy of /etc, and the host's directories of /var/lib and /var/log without what is in
-        them."""
+        """Create the node's disk: a copy of /etc, and the host's directory trees of /var/lib and /var/log without
+        files.
+        """
         os.makedirs(self.directory)
         copy_settings("/etc", f"{self.directory}/etc")
         for place, name in (("/var/lib", "lib"), ("/var/log", "log")):
             copy_directories(place, f"{self.directory}/{name}", depth=2)
         if not os.path.exists(
             f"{self.directory}/etc/shadow"
-        ):  # a user may not read it, and `su` wants an entry for each user
+        ):  # A normal user cannot read the original, but `su` needs an entry for each user.
             with open("/etc/passwd") as users:
                 self.write("/etc/shadow", "".join(f"{line.partition(':')[0]}:*:::::::\n" for line in users), 0o600)
         hosts = ["127.0.0.1 localhost"]
@@ -177,6 +189,7 @@ class Machine:
         os.chmod(target, mode)
 
     def spec(self) -> dict[str, object]:
+        """Return the specification from which `node_init` builds the node."""
         lines = ["link set lo up"]
         for number in range(len(self.plan.networks)):
             lines += [
@@ -202,7 +215,7 @@ class Machine:
         }
 
     async def power_on(self) -> None:
-        """Switch the machine on. Also boots a node that has ended itself."""
+        """Switch the machine on. This also reboots a node that has self-fenced or been reset."""
         if self.is_on and not self.runs:
             await self.power_off()
         async with self._changing:
@@ -233,7 +246,7 @@ class Machine:
         await process.process.wait()
         if self.process is process:
             self.ended(self.name)
-            async with self._changing:  # the next boot makes interfaces of the same names
+            async with self._changing:  # The next boot creates interfaces with the same names.
                 if self.process is process:
                     await self._unplug()
 
@@ -243,7 +256,7 @@ class Machine:
             self._signal_init(signal.SIGKILL)
 
     def set_paused(self, is_paused: bool) -> None:
-        """Stop or continue all processes of the node and its watchdog, as a hypervisor does. The clocks run on."""
+        """Stop or continue all processes of the node and its watchdog, as a hypervisor does. The clocks keep running."""
         if not self.runs:
             raise LaboratoryError(f"{self.name} is off")
         (self.watchdog.pause if is_paused else self.watchdog.resume)()
@@ -255,12 +268,12 @@ class Machine:
             os.kill(self.process.pid, number)
 
     async def _unplug(self) -> None:
-        """The interfaces go with the node; the kernel takes its time over that."""
+        """Delete the node's interfaces. The kernel would delete them with the node, but only after a delay."""
         links = [f"link del v{self.number}-{number}" for number in range(len(self.plan.networks))]
         await ip(*self._carriers(False), *links, may_be_gone=True)
 
     def _carriers(self, up: bool) -> list[str]:
-        """The `ip` commands that give or take the carrier of the machine at the other end of the direct cables."""
+        """Return the `ip` commands that raise or drop the carrier of the machine at the other end of the direct cables."""
         if self.faces is None or not self.faces.is_on:
             return []
         numbers = [self.plan.networks.index(name) for name in self.plan.direct]
@@ -271,18 +284,18 @@ class Machine:
         ]
 
     async def power_off(self) -> None:
-        """Switch the machine off. Returns when no process of the node and no interface of it is left."""
+        """Switch the machine off. Returns when all its processes and interfaces are gone."""
         async with self._changing:
             if self.process is None:
                 return
             process, self.process = self.process, None
             self._is_dying = True
-            await self._unplug()  # first, so that no dying process says good-bye to anybody
+            await self._unplug()  # First, so that no dying process can send a last message.
             await process.end()
             self._is_dying = False
 
     async def set_link(self, number: int, up: bool) -> None:
-        async with self._changing:  # a boot that is under way has made its interfaces by the former state
+        async with self._changing:  # A boot in progress creates its interfaces from the old state.
             (self.cut.discard if up else self.cut.add)(number)
             if self.is_on:
                 await ip(f"link set v{self.number}-{number} {'up' if up else 'down'}", may_be_gone=True)

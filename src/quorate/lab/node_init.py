@@ -1,10 +1,14 @@
-"""Process 1 of a node: makes the node's own world, starts what the node boots with, and reaps orphans until it is
-killed.
+"""PID 1 of a lab node. It builds the node's file system view, starts the node's boot commands, and reaps orphans until
+it is killed.
 
-Started by the keeper as `node_init.py SPEC` (JSON, see `machine.Machine.spec`). The first process makes the
-namespaces and waits; its child is the node. Standard output: `child PID` (as the keeper counts), `built PID` (as the
-host counts) when the world is made; on `go` the interfaces, which the keeper has moved in, are configured; then
-`ready`.
+The lab's supervisor (`keeper`) starts it as `node_init.py SPEC`, where SPEC is a JSON file (see
+`machine.Machine.spec`). The outer process creates the namespaces and waits; its child is the node. The startup protocol
+on standard input and output is:
+
+1. It prints `child PID`, with the PID in the supervisor's namespace.
+2. It prints `built PID`, with the host PID, once the file systems are mounted.
+3. On reading `go`, it configures the interfaces that the supervisor has moved in.
+4. It prints `ready`.
 """
 
 from __future__ import annotations
@@ -19,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from quorate.lab import control_group, kernel
-else:  # the two modules, not their package: a node boots in a third of the time
+else:  # Import the two modules without their package, which makes a node boot in a third of the time.
     sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
     import control_group
     import kernel
@@ -46,9 +50,9 @@ def main() -> int:
         return os.waitstatus_to_exitcode(status) & 0xFF
     kernel.die_with_parent()
     os.close(tell)
-    os.read(told, 1)  # the parent's line is out
+    os.read(told, 1)  # Wait until the parent has printed its line.
     os.close(told)
-    host_pid = os.readlink("/proc/self")  # still the host's proc: the number by which others know this process
+    host_pid = os.readlink("/proc/self")  # /proc is still the host's, so this is the host PID.
     try:
         if group.is_there:
             group.enter()
@@ -59,7 +63,7 @@ def main() -> int:
     except OSError as error:
         print(f"failed {error}", flush=True)
         return 1
-    # The keeper moves the interfaces in on "built" and says "go" when they are there.
+    # The supervisor moves the interfaces in on "built", and sends "go" when they are there.
     print(f"built {host_pid}", flush=True)
     if sys.stdin.readline().strip() != "go":
         return 1
@@ -69,6 +73,7 @@ def main() -> int:
 
 
 def build_world(spec: dict[str, Any]) -> None:
+    """Mount the node's file systems, and set its boot id, host name and environment."""
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     open_paths = [(path, os.open(path, os.O_PATH | os.O_CLOEXEC)) for path in spec["keep_paths"]]
     open_files = {name: os.open(path, os.O_PATH | os.O_CLOEXEC) for name, path in spec["handles"].items()}
@@ -81,7 +86,7 @@ def build_world(spec: dict[str, Any]) -> None:
     for place, mode in (("/tmp", "1777"), ("/var/tmp", "1777")):
         kernel.mount("tmpfs", place, "tmpfs", data=f"mode={mode}")
     mount_run(spec["owners"])
-    for path, fd in sorted(open_paths):  # what holds others first
+    for path, fd in sorted(open_paths):  # Parents before their children.
         if not os.path.exists(path):
             os.makedirs(path)
             kernel.bind(f"/proc/self/fd/{fd}", path)
@@ -108,7 +113,9 @@ def build_world(spec: dict[str, Any]) -> None:
 
 
 def mount_run(owners: dict[str, tuple[int, int]]) -> None:
-    """A fresh /run with the host's directories (packages expect theirs), owners and modes, and nothing in them."""
+    """Mount a fresh /run with empty copies of the host's directories, with the same owners and modes, because packages
+    expect them.
+    """
     skeleton = [
         (path, os.stat(path))
         for path in (os.path.join("/run", name) for name in sorted(os.listdir("/run")))
@@ -122,7 +129,7 @@ def mount_run(owners: dict[str, tuple[int, int]]) -> None:
 
 
 def mount_sbin(added: dict[str, str]) -> None:
-    """/usr/sbin as links to the real one, so that programs can be added for the nodes alone."""
+    """Replace /usr/sbin with symlinks to the real programs, so that programs can be added for the nodes only."""
     if not added:
         return
     os.makedirs("/run/laboratory-sbin")
@@ -137,7 +144,9 @@ def mount_sbin(added: dict[str, str]) -> None:
 
 
 def original(name: str) -> str:
-    """Where a program of /usr/sbin is found from elsewhere; a link to another directory may count from its own place."""
+    """Return the path that reaches a program of /usr/sbin once that is covered. A symlink to another directory may be
+    relative.
+    """
     path = f"/usr/sbin/{name}"
     target = os.readlink(path) if os.path.islink(path) else ""
     if "/" in target:
@@ -146,8 +155,9 @@ def original(name: str) -> str:
 
 
 def mount_dev(devices: dict[str, str], open_files: dict[str, int]) -> None:
-    """A private /dev: no watchdog, no disk of the host; shared memory and terminals of its own; serial devices bound
-    in."""
+    """Mount a private /dev without the host's watchdog and disks, with its own shared memory and terminals, and the
+    node's `devices`.
+    """
     os.makedirs("/run/dev")
     kernel.mount("tmpfs", "/run/dev", "tmpfs", data="mode=755")
     for name in DEVICES:
@@ -155,7 +165,7 @@ def mount_dev(devices: dict[str, str], open_files: dict[str, int]) -> None:
         try:
             os.mknod(f"/run/dev/{name}", status.st_mode, status.st_rdev)
             os.chmod(f"/run/dev/{name}", 0o666)
-        except PermissionError:  # root of a user's namespace makes no devices
+        except PermissionError:  # Root in a user namespace cannot create device nodes.
             os.close(os.open(f"/run/dev/{name}", os.O_CREAT | os.O_WRONLY))
             kernel.bind(f"/dev/{name}", f"/run/dev/{name}")
     for path, handle in devices.items():
@@ -174,16 +184,16 @@ def mount_dev(devices: dict[str, str], open_files: dict[str, int]) -> None:
 
 
 def signal_all(number: int) -> None:
-    """Send a signal to every other process of this node. For process 1 of a PID namespace, -1 means that namespace and no more."""
+    """Send a signal to every other process of this node. For PID 1 of a PID namespace, -1 means only that namespace."""
     assert os.getpid() == 1
     try:
         os.kill(-1, number)
     except ProcessLookupError:
-        pass  # the node runs nothing else
+        pass  # The node has no other process.
 
 
 def serve(spec: dict[str, Any]) -> None:
-    """Start what boots, then reap for ever. Killed from outside: to the node that is a power cut."""
+    """Start the boot commands, then reap children forever. Being killed from outside is the node's power cut."""
     here = os.path.dirname(os.path.abspath(__file__))
     if spec["observe"]:
         observer = [sys.executable, "-I", "-S", f"{here}/observer.py", "/run/laboratory/observations", *spec["observe"]]
@@ -204,7 +214,7 @@ def serve(spec: dict[str, Any]) -> None:
         try:
             os.wait()
         except ChildProcessError:
-            time.sleep(0.02)  # no child now; an orphan may come
+            time.sleep(0.02)  # There is no child now, but an orphan may be adopted later.
 
 
 if __name__ == "__main__":

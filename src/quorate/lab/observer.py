@@ -1,9 +1,10 @@
-"""Inside a node: who holds the watched addresses, by netlink events and by looking every 10 ms.
+"""Runs inside a lab node and records when the node holds the watched IP addresses, from netlink events and by polling
+every 10 ms.
 
-`observer.py FILE ADDRESS...`; appends lines `BOOTTIME_NS up|down|seen|gone|gap ADDRESS`, one write each, so that
-nothing is lost when the node's power is cut. `up` and `down` are the kernel's events, `seen` and `gone` what a look
-found changed (they repeat an event unless one was missed), `gap` a pause of the observer itself longer than 50 ms,
-with its length.
+Usage: `observer.py FILE ADDRESS...`. It appends lines `BOOTTIME_NS up|down|seen|gone|gap ADDRESS`, with one write each,
+so that nothing is lost when the node's power is cut. `up` and `down` are kernel events. `seen` and `gone` are changes
+found by polling, which repeat an event unless that was missed. `gap` is a pause of more than 50 ms in the observer
+itself, and is followed by its length.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ RTM_NEWADDR, RTM_DELADDR = 20, 21
 RTMGRP_IPV4_IFADDR = 0x10
 IFA_LOCAL = 2
 SIOCGIFCONF = 0x8912
-IFREQ_BYTES, ADDRESS_AT = 40, 20  # of each address in the answer: a name, then a sockaddr_in
+IFREQ_BYTES, ADDRESS_AT = 40, 20  # Each entry in the ioctl's result is a name followed by a sockaddr_in.
 STEP_MS = 10
-PRIORITY = 10  # below the nodes' own heartbeats
+PRIORITY = 10  # Below that of the nodes' own heartbeats.
 
 
 def now() -> int:
@@ -32,7 +33,7 @@ def now() -> int:
 
 
 def messages(data: bytes) -> Iterator[tuple[int, str]]:
-    """The type and the IPv4 address of each address message."""
+    """Yield the type and IPv4 address of each netlink address message."""
     while len(data) >= 16:
         length, kind = struct.unpack_from("=IH", data)
         if kind in (RTM_NEWADDR, RTM_DELADDR):
@@ -48,7 +49,9 @@ def messages(data: bytes) -> Iterator[tuple[int, str]]:
 
 
 class AddressReader:
-    """Reads all IPv4 addresses of this network namespace by one call: a look costs every node a hundred times a second."""
+    """Reads all IPv4 addresses of this network namespace with one ioctl. It must be cheap: every node calls it 100
+    times a second.
+    """
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -56,19 +59,22 @@ class AddressReader:
         self._question = struct.pack("iL", len(self._room), self._room.buffer_info()[0])
 
     def look(self) -> bytes:
-        """The addresses as the kernel gives them; equal answers are equal addresses."""
+        """Return the kernel's raw address list. Equal bytes mean equal addresses."""
         length, _ = struct.unpack("iL", fcntl.ioctl(self._socket, SIOCGIFCONF, self._question))
         return self._room[:length].tobytes()
 
 
 def addresses(answer: bytes) -> set[str]:
+    """Parse the result of `AddressReader.look` into a set of addresses."""
     return {
         socket.inet_ntoa(answer[at + ADDRESS_AT : at + ADDRESS_AT + 4]) for at in range(0, len(answer), IFREQ_BYTES)
     }
 
 
 def be_punctual() -> None:
-    """Take real-time priority. It must not wait for its turn behind what it watches; where that is refused it runs like the rest."""
+    """Switch to real-time priority, so that this process does not queue behind those that it observes. If that is
+    refused, carry on.
+    """
     try:
         os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(PRIORITY))
     except PermissionError:

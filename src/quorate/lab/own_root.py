@@ -1,6 +1,6 @@
-"""A user namespace in which a user of this machine is root: enough for a laboratory, whose nodes are namespaces too.
+"""Makes an ordinary user root in a user namespace, which is enough to run a lab because its nodes are namespaces too.
 
-All laboratories of a user share one, because nobody gets into a node from outside of it.
+All labs of a user share one user namespace, because a node cannot be entered from outside that namespace.
 """
 
 from __future__ import annotations
@@ -21,23 +21,28 @@ import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 
-MAPPING = ("--user", "--map-root-user", "--map-auto")  # with the other users of the nodes, by /etc/subuid
-OWNERS = "QUORATE_LABORATORY_OWNERS"  # a namespace shows the owners of the machine's directories as nobody, so they are handed in
+MAPPING = ("--user", "--map-root-user", "--map-auto")  # Also maps the nodes' other users, from /etc/subuid.
+# In the namespace the host's directories appear to belong to nobody, so this variable passes their owners in.
+OWNERS = "QUORATE_LABORATORY_OWNERS"
 OWNED = (
     "/run/*",
     "/var/lib/*",
     "/var/lib/*/*",
     "/var/log/*",
     "/var/log/*/*",
-)  # the directories with which a node begins
-RANGES = {"/etc/subuid": "--add-subuids", "/etc/subgid": "--add-subgids"}  # with the option of usermod
-_FIRST_ID, _IDS = 100_000, 65_536  # as useradd gives them out
+)  # The directories that a new node starts with.
+# Each file, with the usermod option that extends it.
+RANGES = {"/etc/subuid": "--add-subuids", "/etc/subgid": "--add-subgids"}
+_FIRST_ID, _IDS = 100_000, 65_536  # As useradd allocates them.
 AS_ROOT = "Type the same as root (sudo)."
 
 
 def enter(controls: Iterable[str]) -> str | None:
-    """Run this command again as root of the namespace. Returns where that cannot be, with the reason as a sentence. `controls`: sockets of
-    the laboratories that this user has left up."""
+    """Re-execute this command as root in the user namespace.
+
+    Return None if this process is root already, or a sentence with the reason if the namespace is not available.
+    `controls` are the control sockets of the labs that this user has left running.
+    """
     if os.geteuid() == 0:
         return None
     if problem := _problem():
@@ -49,24 +54,25 @@ def enter(controls: Iterable[str]) -> str | None:
 
 
 def owners() -> dict[str, tuple[int, int]]:
-    """User and group of directories, where this process cannot see them itself."""
+    """Return the uid and gid of the host's directories, which a process in the user namespace cannot see for itself."""
     return {path: (user, group) for path, (user, group) in json.loads(os.environ.get(OWNERS, "{}")).items()}
 
 
 def _owned() -> Iterator[tuple[str, tuple[int, int]]]:
     for path in (path for pattern in OWNED for path in glob.iglob(pattern)):
-        with contextlib.suppress(OSError):  # it is gone
+        with contextlib.suppress(OSError):  # It has been removed.
             found = os.lstat(path)
             if stat.S_ISDIR(found.st_mode) and (found.st_uid or found.st_gid):
                 yield path, (found.st_uid, found.st_gid)
 
 
 def _problem() -> str | None:
+    """Return why this user cannot create the user namespace, or None if they can."""
     if shutil.which("unshare") is None or shutil.which("newuidmap") is None:
         return f"Without root, the laboratory needs the commands unshare and newuidmap: apt-get install util-linux uidmap. {AS_ROOT}"
     with tempfile.TemporaryFile(
         "w+"
-    ) as told:  # no pipe: a refused `unshare` leaves a child, which keeps it open and never ends
+    ) as told:  # Not a pipe: a refused `unshare` leaves a child that would keep it open forever.
         tried = subprocess.Popen(
             ["unshare", *MAPPING, "--net", "true"], stdout=told, stderr=told, start_new_session=True
         )
@@ -83,7 +89,9 @@ def _problem() -> str | None:
 
 
 def _without_range() -> str | None:
-    """A sentence if this user has no subordinate ids (subuid(5)). The range that it names is above all that are given out."""
+    """Return a message if this user has no subordinate ids (subuid(5)). The range that it suggests lies above all
+    allocated ones.
+    """
     try:
         name = pwd.getpwuid(os.getuid()).pw_name
     except KeyError:
@@ -112,7 +120,7 @@ def _rows(file: str) -> list[list[str]]:
 
 
 def _keeper(control: str) -> int:
-    """The process id of the keeper; 0 if it has ended."""
+    """Return the PID of the lab's supervisor that listens on this control socket, or 0 if it has exited."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         try:
             probe.connect(control)

@@ -1,4 +1,6 @@
-"""What a laboratory looks like: nodes, networks, cables. Values only; they travel to the keeper as JSON."""
+"""The description of a lab: its nodes, networks and cables. These are plain values, sent to the lab's supervisor
+(`keeper`) as JSON.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
-CLIENT = "client"  # the name of the outside client, and of its port on the bridge of network 0
+CLIENT = "client"  # The name of the external client, and of its port on the bridge of network 0.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -15,38 +17,43 @@ class Cable:
     """A null-modem cable: what is written to one end's device can be read from the other's."""
 
     name: str
-    ends: dict[str, str]  # node -> device path, two of them
+    ends: dict[str, str]  # Node -> device path, for exactly two nodes.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """What a laboratory consists of: its nodes, networks and files. Networks are numbered from 0: node i (from 1) has on network k the
-    interface eth<k> with 10.<77+k>.0.<i>/24.
+    """The nodes, networks and files of a lab.
 
-    The outside client is at .200 of network 0. `observe`: addresses whose holders are watched. `boot`: argument lists
-    started by a node's init at power on (in a process group of their own, output to /var/log/boot-<n>.log).
-    `files`: for all nodes, or for one under `node_files`: path -> (content, mode).
+    Networks are numbered from 0 and nodes from 1. On network k, node i has the interface eth<k> with the address
+    10.<77+k>.0.<i>/24. The external client has .200 on network 0.
     """
 
     nodes: tuple[str, ...]
     networks: tuple[str, ...] = ("net0", "net1")
     cables: tuple[Cable, ...] = ()
-    observe: tuple[str, ...] = ()
+    observe: tuple[str, ...] = ()  # The IP addresses whose holders are recorded.
+    # The commands that a node's init starts at power on, each in its own process group and with output to
+    # /var/log/boot-<n>.log.
     boot: tuple[tuple[str, ...], ...] = ()
-    files: dict[str, tuple[str, int]] = field(default_factory=dict)
+    files: dict[str, tuple[str, int]] = field(default_factory=dict)  # Path -> (content, mode), for all nodes.
+    # The same for single nodes.
     node_files: dict[str, dict[str, tuple[str, int]]] = field(default_factory=dict)
-    node_boot: dict[str, tuple[tuple[str, ...], ...]] = field(default_factory=dict)  # in place of `boot`
-    keep_paths: tuple[str, ...] = ()  # stay visible although they lie under /tmp, /run, ... (the checkout)
+    # Replaces `boot` for single nodes.
+    node_boot: dict[str, tuple[tuple[str, ...], ...]] = field(default_factory=dict)
+    # Paths that stay visible although they are under /tmp, /run and so on, such as the checkout.
+    keep_paths: tuple[str, ...] = ()
     environment: dict[str, str] = field(default_factory=dict)
-    sbin: dict[str, str] = field(default_factory=dict)  # name -> path: programs added to /usr/sbin of every node
+    # Name -> path of programs that are added to /usr/sbin on every node.
+    sbin: dict[str, str] = field(default_factory=dict)
     direct: tuple[
         str, ...
-    ] = ()  # networks of two nodes that are a cable without a switch: without the other machine it has no carrier
-    is_guarded: bool = False  # the nodes cannot write the files of this machine, only those on their own disks
-    switch_delay_s: float = 0.0  # what the power switch takes from the order to the confirmation at least
-    boot_s: float = 0.0  # and for how long a machine that it restarts is gone at least
-    watchdog: str = ""  # the path under /dev at which each node finds its watchdog; empty: the nodes have none
-    reboots: bool = False  # a node that self-fences, or that its watchdog resets, boots again after `boot_s`
+        # Networks that are a direct cable between two nodes, and so have no carrier while the other machine is off.
+    ] = ()
+    is_guarded: bool = False  # The nodes can write only to their own disks, not to the host's files.
+    switch_delay_s: float = 0.0  # The minimum time that the fence device takes from request to confirmation.
+    boot_s: float = 0.0  # The minimum time that a machine stays down when the fence device reboots it.
+    watchdog: str = ""  # The path under /dev of each node's watchdog, or "" for none.
+    reboots: bool = False  # A node that self-fences, or is reset by its watchdog, boots again after `boot_s`.
 
     def address(self, node: str, network: int | str = 0) -> str:
         number = network if isinstance(network, int) else self.networks.index(network)

@@ -1,7 +1,9 @@
-"""A way from this machine's browser to the consoles of a laboratory: `python -m quorate.lab.relay DIRECTORY NODE=PORT...`
+"""A TCP relay from this machine's browser to the consoles in a lab: `python -m quorate.lab.relay DIRECTORY
+NODE=PORT...`
 
-A console of the laboratory listens to the loopback address of its node. What connects to 127.0.0.1:PORT here is connected to it. The
-process prints the port of each node (another one where PORT is taken), and ends with the laboratory.
+A console in the lab listens on the loopback address of its node. Connections to 127.0.0.1:PORT on the host are
+forwarded to it. The process prints the port for each node (a different one if PORT is taken), and exits when the lab
+does.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ _OWN = "/proc/self/ns/net"
 
 
 def inside(process: int) -> socket.socket:
-    """A socket that belongs to the network of `process`."""
+    """Return a new socket in the network namespace of the process with the PID `process`."""
     own = os.open(_OWN, os.O_RDONLY | os.O_CLOEXEC)
     try:
         kernel.setns(f"/proc/{process}/ns/net")
@@ -41,15 +43,18 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 class Relay:
+    """Forwards connections to the console of one node."""
+
     def __init__(self, lab: Laboratory, node: str) -> None:
         self._lab = lab
         self._node = node
         self._open = 0
 
     async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Forward one browser connection to the node's console."""
         self._open += 1
         try:
-            process = self._lab.state(self._node)["pid"]  # another one after each boot
+            process = self._lab.state(self._node)["pid"]  # It changes with each boot.
             if not process or self._open > CONNECTIONS_MAX:
                 return
             with inside(process) as there:
@@ -57,13 +62,14 @@ class Relay:
                 from_node, to_node = await asyncio.open_connection(sock=there)
                 await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer))
         except (OSError, LaboratoryError):
-            pass  # the node is off, or has no console now: the browser says so
+            pass  # The node is off or has no console now. The browser will report it.
         finally:
             self._open -= 1
             writer.close()
 
 
 def bind(port: int) -> socket.socket:
+    """Return a socket bound to `port` on 127.0.0.1, or to a free port if that one is taken."""
     listening = socket.socket()
     listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
@@ -74,7 +80,7 @@ def bind(port: int) -> socket.socket:
 
 
 async def serve(directory: str, wanted: dict[str, int]) -> None:
-    """Relay connections until the laboratory has ended."""
+    """Relay connections until the lab's supervisor exits. `wanted` has the preferred port for each node."""
     lab = Laboratory.existing(directory)
     ended = asyncio.Event()
     keeper = os.pidfd_open(lab.order("state")["keeper"])

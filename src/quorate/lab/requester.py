@@ -1,9 +1,9 @@
-"""The client outside: asks for a page over and over, and writes down when it got an answer and from whom.
+"""The lab's external client. It requests a web page repeatedly, and records when it got an answer and from which node.
 
-`requester.py FILE ADDRESS PORT PATH EVERY_MS`, started by the keeper (protocol of `node_init`). A new attempt begins
-every EVERY_MS, whatever became of the former ones, so that the first answer after an outage is noticed within that
-step; an attempt is given up after 300 ms. Lines: `BEGAN_NS ENDED_NS ok|BODY` or `BEGAN_NS ENDED_NS -|CAUSE`
-(BOOTTIME).
+The lab's supervisor starts it as `requester.py FILE ADDRESS PORT PATH EVERY_MS`, with the startup protocol of
+`node_init`. A new attempt starts every EVERY_MS regardless of earlier ones, so the end of an outage is noticed within
+that interval. An attempt times out after 300 ms. Each writes the line `BEGAN_NS ENDED_NS ok|BODY` or `BEGAN_NS ENDED_NS
+-|CAUSE`, with times from CLOCK_BOOTTIME.
 """
 
 from __future__ import annotations
@@ -18,16 +18,18 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from quorate.lab import kernel
     from quorate.lab.observer import be_punctual
-else:  # the one module, not its package: a node boots in a third of the time
+else:  # Import the modules without their package, which takes a third of the time.
     sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
     import kernel
     from observer import be_punctual
 
-GIVE_UP_NS = 300_000_000
+GIVE_UP_NS = 300_000_000  # The timeout of one attempt.
 ATTEMPTS_MAX = 256
 
 
 class Attempt:
+    """One HTTP request in flight."""
+
     __slots__ = ("began", "socket", "sent", "data")
 
     def __init__(self, address: tuple[str, int], began: int) -> None:
@@ -40,7 +42,7 @@ class Attempt:
 
 
 def is_whole(head: bytes, body: bytes) -> bool:
-    """Whether all of the body is there; without a length in the head: any of it."""
+    """Return whether the whole body has arrived. Without a Content-Length header, any non-empty body counts."""
     for line in head.split(b"\r\n"):
         name, _, value = line.partition(b":")
         if name.lower() == b"content-length":

@@ -1,4 +1,6 @@
-"""Inside a node: its system log. What programs write to /dev/log, as agents do, stands in /var/log/syslog."""
+"""A minimal syslog daemon inside a lab node. What programs such as agents write to /dev/log is appended to
+/var/log/syslog.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ DEVICE, FILE = "/dev/log", "/var/log/syslog"
 BYTES_MAX = 8_192
 _HEAD = re.compile(
     r"(?:<\d{1,3}>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )?"
-)  # priority and time, as syslog(3) writes them
+)  # The priority and timestamp that syslog(3) prepends.
 
 
 def main() -> None:

@@ -1,4 +1,6 @@
-"""What the records say: how long a client was without answer, and whether an address ever had two holders. Pure."""
+"""Pure functions that evaluate a lab's records: how long the client got no answer, and whether two nodes ever held one
+IP address.
+"""
 
 from __future__ import annotations
 
@@ -8,14 +10,18 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
+    """One HTTP request of the external client. Times are in nanoseconds of CLOCK_BOOTTIME."""
+
     began: int
     ended: int
-    answer: str | None  # the body, None when there was none
+    answer: str | None  # The response body, or None if the request failed.
     failure: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outage:
+    """The gap between two consecutive successful requests."""
+
     last_good: Request
     first_good: Request
 
@@ -26,11 +32,10 @@ class Outage:
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class Holding:
-    """A time in which a node held an address: from the first to the last instant at which the node may have held the address; `end` None:
-    it still does."""
+    """A period in which a node held an IP address, from the first to the last instant at which it may have held it."""
 
     begin: int
-    end: int | None
+    end: int | None  # None if the node still holds it.
     node: str
 
 
@@ -40,7 +45,7 @@ def parse_requests(text: str) -> list[Request]:
         times, _, rest = line.partition("|")
         parts = times.split()
         if len(parts) != 3:
-            continue  # the line being written
+            continue  # The line that is still being written.
         good = parts[2] == "ok"
         requests.append(
             Request(
@@ -51,9 +56,9 @@ def parse_requests(text: str) -> list[Request]:
 
 
 def longest_outage(requests: Sequence[Request], since: int, until: int | None = None) -> Outage | None:
-    """The longest time between two good answers that follow each other, of those that end after `since`.
+    """Return the longest gap between two consecutive successful requests, among the gaps that end after `since`.
 
-    None when there is none: no answer before, or none after.
+    Return None if there is no such gap, because no request succeeded before it or none after.
     """
     good = [request for request in requests if request.answer is not None]
     found: Outage | None = None
@@ -67,7 +72,7 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 
 
 def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
-    """The times in which `node` held `address`. Power off (the confirmed instant) ends a holding that no event ended."""
+    """Return the periods in which `node` held `address`. A confirmed power-off ends a period that no event has ended."""
     marks: list[tuple[int, bool]] = [(at, False) for at in power_offs]
     for line in observations.splitlines():
         parts = line.split()
@@ -92,7 +97,7 @@ def holdings(node: str, observations: str, address: str, power_offs: Iterable[in
 
 
 def overlaps(held: Mapping[str, Sequence[Holding]]) -> list[tuple[Holding, Holding]]:
-    """Pairs of holdings of different nodes that have an instant in common."""
+    """Return the pairs of periods of different nodes that overlap."""
     ordered = sorted(holding for each in held.values() for holding in each)
     found = []
     for number, first in enumerate(ordered):

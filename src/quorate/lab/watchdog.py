@@ -1,7 +1,9 @@
-"""The watchdog of a lab node. It runs in the keeper, so nothing that happens inside the node can stop it.
+"""The watchdog of a lab node. It runs in the lab's supervisor (`keeper`), so nothing that happens inside the node can
+stop it.
 
-The node finds it as a Unix socket and uses the protocol of `quorate.host.watchdog.device`: `T<milliseconds>\\n` arms it, `.` feeds it, and
-`V` disarms it. As with the kernel's device, it stays armed if the connection is closed without `V`.
+The node sees it as a Unix socket and uses the protocol of `quorate.host.watchdog.device`: `T<milliseconds>` and a
+newline arms it, `.` feeds it, and `V` disarms it. As with the kernel's device, it stays armed if the connection is
+closed without `V`.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ class Watchdog:
         self._timeout_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
         self._is_paused = False
-        self._remaining_s: float | None = None  # of a watchdog that is armed and paused
+        self._remaining_s: float | None = None  # Set while the watchdog is armed and paused.
 
     async def listen(self, path: str) -> None:
         self._server = await asyncio.get_running_loop().create_unix_server(lambda: _Connection(self), path)
@@ -71,7 +73,11 @@ class Watchdog:
 
 
 class _Connection(asyncio.Protocol):
-    """A protocol and not a stream: when the keeper was late, a feed that has arrived is handled before the timer that is due."""
+    """A node's connection to its watchdog.
+
+    This is a protocol rather than a stream so that, if the event loop runs late, a feed that has already arrived is
+    handled before the timer that is due.
+    """
 
     def __init__(self, watchdog: Watchdog) -> None:
         self._watchdog = watchdog

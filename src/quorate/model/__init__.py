@@ -1,1 +1,1 @@
-"""What is known: values, documents, codecs and tables. No decision is made here and nothing here touches the machine."""
+"""The data model: values, documents, codecs and tables. This package makes no decisions and does no I/O."""

@@ -1,6 +1,7 @@
-"""Confinement by SELinux or AppArmor: the names that the processes, the policies and the doctor share.
+"""Confinement by SELinux or AppArmor: the names that the processes, the policies and `quorate doctor` share.
 
-The policies are in share/quorate/confinement. A process enters its own by itself (`host/confinement`); `tools/confinement` looks at it.
+The policies are in share/quorate/confinement. Each process enters its own confinement (`host/confinement`), and
+`tools/confinement` inspects it.
 """
 
 from __future__ import annotations
@@ -11,10 +12,11 @@ from typing import Literal
 import msgspec
 
 APPARMOR, SELINUX = "AppArmor", "SELinux"
-ROLES = ("engine", "console", "answers", "etcd", "arbiter", "witness")  # `ps` shows them as quorate-ROLE
-OFF_FILE = "/etc/quorate/unconfined"  # while it exists, no process enters
-TRIAL_NAME = "quorate-probe"  # of the fork that tries a policy first: what it is denied does no harm
-NOTE_NAME = "quorate-unconfined"  # of the file in memory in which a process keeps its `Unconfined`
+ROLES = ("engine", "console", "answers", "etcd", "arbiter", "witness")  # `ps` shows them as quorate-ROLE.
+OFF_FILE = "/etc/quorate/unconfined"  # While this file exists, no process enters its confinement.
+# The name of the forked process that tests a policy first. Its denials are harmless.
+TRIAL_NAME = "quorate-probe"
+NOTE_NAME = "quorate-unconfined"  # The name of the in-memory file in which a process stores its `Unconfined`.
 SELINUX_ENFORCE = "/sys/fs/selinux/enforce"
 _APPARMOR_ENABLED = "/sys/module/apparmor/parameters/enabled"
 
@@ -22,35 +24,42 @@ Use = Literal["read", "code", "log", "device", "run", "state", "store"]
 
 
 class Need(msgspec.Struct, frozen=True):
-    """A place that the settings may name, and what a process does there. `read`: a file. `code`: a module of Python. `run`, `state`: the
-    directories of a node. `store`: a directory of the lock service or the witness. `descriptor`: under which it is open already."""
+    """A path that the settings may name, and how a process uses it.
+
+    `read` is a file to read, and `code` is a Python module. `run` and `state` are the directories of a node. `store` is
+    a directory of the lock service or the witness.
+    """
 
     use: Use
     path: str
-    descriptor: int | None = None
+    descriptor: int | None = None  # The descriptor, if the path is already open.
 
 
 class Unconfined(msgspec.Struct, frozen=True):
-    """Why a process has not entered. `need`: what the policy would deny. `error`: as the system says it."""
+    """Why a process is not confined."""
 
     why: Literal["off", "container", "not-loaded", "need", "failed"]
-    need: Need | None = None
-    error: str = ""
+    need: Need | None = None  # The access that the policy would deny.
+    error: str = ""  # The system's error message.
 
 
 def active(read: Callable[[str], str]) -> str:
-    """Which of the two this kernel uses; "": none. `read` gives the text of a file, and "" where there is none."""
+    """Return the security module that this kernel uses, or "" for none. `read` returns the text of a file, or "" if it
+    is missing.
+    """
     if read(SELINUX_ENFORCE):
         return SELINUX
     return APPARMOR if read(_APPARMOR_ENABLED).strip() == "Y" else ""
 
 
 def name_of(module: str, role: str) -> str:
-    """The profile, or the type."""
+    """Return the AppArmor profile or the SELinux type of a role."""
     return f"quorate-{role}" if module == APPARMOR else f"quorate_{role}_t"
 
 
 def label_files(module: str, process: int | str) -> tuple[str, ...]:
-    """The first that exists has the label of a process. AppArmor has a file of its own since Linux 5.8."""
+    """Return the files that may hold a process's label; the first that exists counts. AppArmor has had its own file
+    since Linux 5.8.
+    """
     shared = f"/proc/{process}/attr/current"
     return (f"/proc/{process}/attr/apparmor/current", shared) if module == APPARMOR else (shared,)

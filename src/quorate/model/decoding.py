@@ -1,8 +1,10 @@
-"""The one way to decode JSON and msgpack that others have written: whatever is wrong with it is a `msgspec.DecodeError`.
+"""Decode untrusted JSON and msgpack so that every error is a `msgspec.DecodeError`. All such input must go through this
+module.
 
-msgspec and `json` raise other errors for text that is not UTF-8 and for deep nesting. A process that does not expect them would crash, and
-the sender could choose when. The depth at which Python gives up also depends on the caller's stack, so a value that one function has
-decoded could be too deep for the next one that encodes it. Therefore the depth has a fixed bound.
+msgspec and `json` raise other errors for text that is not UTF-8 and for deep nesting. A process that does not expect
+them would crash at a time of the sender's choosing. The depth at which Python gives up also depends on the caller's
+stack, so a value that one function has decoded could be too deep for the next one to encode. Therefore the depth has a
+fixed limit.
 
 `untrusted` decodes by type, and bounds more. XML of others goes through `cib.parse_fragment`.
 `tests/unit/repository/test_guarded_input.py` finds code that calls a raw decoder.
@@ -15,9 +17,10 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-DEPTH_MAX = 64  # of containers in containers in JSON; quorate's own messages have fewer than 20 levels
+DEPTH_MAX = 64  # The nesting limit for JSON. quorate's own messages have fewer than 20 levels.
 _T_co = TypeVar("_T_co", covariant=True)
-_FAULTS = (ValueError, RecursionError, OverflowError, TypeError)  # TypeError: a msgpack key that cannot be hashed
+# TypeError is raised for a msgpack key that cannot be hashed.
+_FAULTS = (ValueError, RecursionError, OverflowError, TypeError)
 _NOT_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
 
 
@@ -28,9 +31,11 @@ class Decoder(Protocol[_T_co]):
 
 
 def decoded(decoder: Decoder[_T_co], data: bytes | bytearray | memoryview | str) -> _T_co:
-    """Decode what others have sent. Raises msgspec.DecodeError, which is a ValueError.
+    """Decode untrusted data. Raises msgspec.DecodeError, which is a ValueError.
 
-    The depth of msgpack is not checked here: all members must accept the same logged entries, whatever their release."""
+    The depth of msgpack is not checked here, because all members must accept the same log entries, whatever their
+    release.
+    """
     try:
         encoded = data.encode() if isinstance(data, str) else data
         if isinstance(decoder, msgspec.json.Decoder):

@@ -1,13 +1,14 @@
-"""What the managers of one cluster tell each other in the agreed order.
+"""The messages that the managers of a cluster exchange in the agreed order, including the entries of the replicated
+log.
 
-Two kinds. *Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common
-starting state for each view and tell how far each member has come. *Entries* change the replicated state: every member
-applies them in the agreed order, with the same outcome. An entry is committed by the rule in `core/replication`; side
-effects (running an agent, fencing) happen only then.
+*Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state
+for each view (one agreed membership), and report each member's progress. *Entries* change the replicated state: every
+member applies them in the agreed order, with the same outcome. An entry is committed by the rule in `core/replication`,
+and side effects (running an agent, fencing) happen only then.
 
-All are msgspec values with short tags; `encode` and `decode` are the only codec. Names of nodes, not numbers, stand in
-entries, because that is what the CIB knows. Times are wall-clock seconds where they end up in the status section (for
-display and failure-timeout), else milliseconds of duration.
+All are msgspec values with short tags, and `encode` and `decode` are the only codec. Entries use node names instead of
+numbers, because the CIB does. A time that ends up in the status section (for display and failure-timeout) is in
+wall-clock seconds; any other is a duration in milliseconds.
 """
 
 from __future__ import annotations
@@ -24,118 +25,125 @@ from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable
 
 MAJORITY_STEP = (
-    1_000_000  # epochs of a majority's views are multiples of it, those of others come one by one in between
+    # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
+    1_000_000
 )
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """How far a replica is: compared lexicographically; the greatest decides the configuration at a merge.
+    """The progress of a replica. Positions compare lexicographically, and at a merge the greatest decides the
+    configuration.
 
-    `lineage`: the highest epoch whose starting state is known to be durable on a majority of the electorate, or in which
-    all who were left (the absent settled) changed the configuration.
-    `index`: number of configuration entries applied in that lineage. A minority's promised epoch never counts. Whatever the few
-    who were left did since the last majority, the next majority's lineage is greater, also if it comes together without them.
+    An epoch that only a minority has promised never counts. Whatever the remaining nodes did since the last majority,
+    the next majority's lineage is greater, even if it forms without them.
     """
 
+    # The highest epoch whose starting state is known to be durable on a majority of the voters, or in which all
+    # remaining nodes changed the configuration while the absent ones were known to be stopped.
     lineage: int
-    index: int
+    index: int  # The number of configuration entries applied in that lineage.
 
 
-REMOTE_NODES = 1  # remote nodes, and a token that adapts
-HANDOVERS = 2  # the history of a node holds when `quorate reload` replaces its manager
+# The versions of the log's rules. Each constant is the version that introduced a behaviour. The first added remote
+# nodes and the adaptive token timeout.
+REMOTE_NODES = 1
+HANDOVERS = 2  # A node's history stays valid when `quorate reload` replaces its manager.
 TRUE_HISTORIES = (
-    3  # what a cut-off host did on its remote nodes is looked for; a monitor that was ended is not shown as under way
+    3  # What a cut-off host did on its remote nodes is probed, and a cancelled monitor is not shown as pending.
 )
-RETURNS_ALIVE = 4  # what runs on a node that counted as off, and was not, is looked for
-AWAITED_REMOTES = 5  # a remote node that has left is not connected before it answers again
+RETURNS_ALIVE = 4  # Resources are probed on a node that counted as off and was not.
+AWAITED_REMOTES = 5  # A remote node that has left is not connected until it answers again.
 REFUTED_FENCINGS = (
-    6  # a device that declared a node off which returns alive is remembered; a node that leaves holds no mere questions
+    # A device is remembered if it declared a node off that returns alive, and a node that leaves holds no resource
+    # merely because of a pending probe.
+    6
 )
-ORDERS_END = 7  # a fencing that is being carried out when its target boots comes to its own end
-UNSEEN_FAILURES = 7  # where an agent only fails since the node has booted, nothing is thought to run
-MEASURED_FENCINGS = 7  # how long a fence device needed stands in the state
-COUNTED_QUESTIONS = 8  # how often an agent that only fails was asked stands in its history, and when by the DC's clock
-SAID_REASONS = 8  # why an action has failed, and why a node is fenced or is not, stands in the state with its code
-OUTDATED_PROBES = 8  # a probe that began before a service was let go to its node says nothing of whether it has arrived
-WON_KEYS = 8  # what a node has won in the store counts like services when two sides may both fence
-DRILLS = 8  # a courier answers whether its node could start a service
-UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and the scheduler knows its marks
-BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
-FORMER_NAMES = 9  # a node that joins under the name that it had before it was renamed brings no history
+ORDERS_END = 7  # A fencing that is in flight when its target boots runs to its own end.
+# If an agent has only failed since the node booted, its resource is not assumed to run there.
+UNSEEN_FAILURES = 7
+MEASURED_FENCINGS = 7  # The state records how long a fence device took.
+# The history records how often an agent that only fails was retried, and when by the DC's clock.
+COUNTED_QUESTIONS = 8
+# The state records, with its message code, why an action failed and why a node is or is not fenced.
+SAID_REASONS = 8
+# A probe that began before a migration to its node does not show whether the resource has arrived.
+OUTDATED_PROBES = 8
+WON_KEYS = 8  # Keys that a node has won in the store count like services when two partitions may both fence.
+DRILLS = 8  # The peer RPC service answers whether its node could start a service.
+# A rolling update is stored in a property set of the cluster's own, and the scheduler knows its marks.
+UPDATES = 8
+BUNDLES = 8  # The containers of bundles are guest nodes, and run their primitive.
+FORMER_NAMES = 9  # A node that joins under the name that it had before a rename brings no history.
 PROMISES = (
-    10  # nodes state self-fencing promises, and an absent node is settled for one holder of an arbiter's grant only
+    # Nodes state self-fencing promises, and an absent node counts as stopped for only one holder of an arbiter's grant.
+    10
 )
 MEMBERS_PRIVACY = (
-    11  # only members decide which attributes are private on members; a remote node decides that for itself alone
+    # Only members decide which attributes are private on members; a remote node decides that for itself alone.
+    11
 )
-# The newest that this release knows. A shared setting is one, too.
+# The newest rule version that this release supports. Each shared setting has a rule version too.
 RULES = max(MEMBERS_PRIVACY, *(key.rules for key in SHARED_KEYS.values()))
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     """The first message of a member in each view.
 
-    `promised`: highest epoch promised on disk. `synced`: it held the state of its last view. `config_digest` and
-    `state_digest` tell whether a snapshot is needed. `status`: its own history and transient attributes (XML of its
-    node_state element, zlib), as soon as it has any. `settings_digest`: digest of the parts of the configuration file
-    that must be equal on all nodes. `fenced`: (node, boot id) that this member holds for off by a device or by hand: one
-    of them that says hello all the same goes down. `votes`: its own; `voters`: who votes now, as far as it knows (nobody
-    named: all); `majority`: how many of their votes are one.
-
-    Of the cluster's settings: `settings_epoch` of those that it has agreed on (0: none; -1: a release that knows none),
-    `identity` of the cluster that they belong to, `file`: what its own file says, where that is something else
-    (`model.settings.agreed`, JSON). `electorates`: who votes by them, votes by node with the majority of each; more than one
-    while a change is not over. Where every member tells it, it counts instead of `votes`, `voters` and `majority`. `counts`:
-    (node, what it counts by) of this member and, while nothing is agreed, of others that it has met (`core/quorum/agreement`).
-
-    `rules`: up to which of the log's later rules it knows them (`RULES`; 0: a release that knows none of them). `admits`: boot ids
-    of itself and of all that it knows as members or as lost, if its configuration has remote nodes; nothing if it has none.
-    `active`: of a new manager, the resources that may run on its node, by what the former one has left to it. `least_rules`: those that
-    a member must know for the remote nodes of its configuration.
-
-    `promises`: its table of self-fencing promises (`core/promises/table`), if it has one. `may_be_overtaken`: it has been without quorum
-    for so long that another partition may have had an arbiter's grant since. `continuity_ms`: for so long from the beginning of this view
-    that is certainly not so.
+    The digests of the configuration and the state show whether a snapshot is needed.
     """
 
     view: ViewId
     node: str
     node_id: int
     boot_id: str
-    incarnation: int  # of the manager; a new one means: history unknown, probe
+    # The incarnation of the manager. A new one means that the history is unknown and must be probed.
+    incarnation: int
     feature_set: str
-    promised: int
+    promised: int  # The highest epoch that it has promised on disk.
     position: Position
     cib_version: tuple[int, int, int]
     config_digest: str
     state_digest: str
-    settings_digest: str
-    votes: int
-    synced: bool
-    dirty: bool = False  # its configuration holds changes that were never committed
-    ever_quorate: bool = False  # since it was started: it has been part of a quorate view (wait_for_all)
-    dc: str | None = None  # whom it last knew as DC
-    running: tuple[str, ...] = ()  # transition keys of actions it is executing now
+    settings_digest: str  # The digest of the parts of the configuration file that must be equal on all nodes.
+    votes: int  # Its own votes.
+    synced: bool  # It held the state of its last view.
+    dirty: bool = False  # Its configuration has changes that were never committed.
+    ever_quorate: bool = False  # It has been part of a quorate view since it started (wait_for_all).
+    dc: str | None = None  # The last DC that it knew.
+    running: tuple[str, ...] = ()  # The transition keys of the actions that it is executing.
+    # Its history and transient attributes (its node_state XML, zlib), once it has any.
     status: bytes | None = None
+    # The (node, boot ID) pairs that it considers fenced, by a device or manually. A node among them that still says
+    # hello is taken down.
     fenced: tuple[tuple[str, str], ...] = ()
-    voters: tuple[str, ...] = ()
-    majority: int = 0
+    voters: tuple[str, ...] = ()  # The current voters as far as it knows; empty means all nodes.
+    majority: int = 0  # The number of their votes that make a majority.
+    # The epoch of the cluster settings that it has agreed on; 0 for none, -1 from a release without them.
     settings_epoch: int = -1
-    identity: str = ""
-    file: bytes = b""
+    identity: str = ""  # The identity of the cluster to which those settings belong.
+    file: bytes = b""  # The settings in its own file, if they differ (`model.settings.agreed`, JSON).
+    # The voters according to the settings, as (votes by node, majority). There is more than one entry during a change.
+    # If every member sends this, it replaces `votes`, `voters` and `majority`.
     electorates: tuple[tuple[dict[str, int], int], ...] = ()
+    # How this member counts votes, as (node, description), and, while nothing is agreed, how other nodes that it has
+    # met do (`core/quorum/agreement`).
     counts: tuple[tuple[str, str], ...] = ()
-    rules: int = 0
+    rules: int = 0  # The newest rule version that it supports (`RULES`); 0 from a release that knows none.
+    # If its configuration has remote nodes, the boot IDs of itself and of all nodes that it knows as members or as
+    # lost.
     admits: tuple[str, ...] = ()
+    # From a new manager: the resources that may run on its node, according to what the previous manager left behind.
     active: tuple[str, ...] = ()
+    # The rule version that a member must support for the remote nodes of its configuration.
     least_rules: int = REMOTE_NODES
-    promises: bytes = b""
+    promises: bytes = b""  # Its table of self-fencing promises (`core/promises/table`), if it has one.
+    # It has been without quorum for so long that another partition may have had an arbiter's grant since.
     may_be_overtaken: bool = False
-    continuity_ms: int = 0
+    continuity_ms: int = 0  # For this long from the start of this view, that is certainly not the case.
 
 
 class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
-    """The whole replicated state as it stands after the last Hello of `view`: zlib of the state's encoding."""
+    """The whole replicated state after the last Hello of `view`, encoded and compressed with zlib."""
 
     view: ViewId
     epoch: int
@@ -144,7 +152,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, tag="snapshot"):
 
 
 class Synced(msgspec.Struct, frozen=True, kw_only=True, tag="synced"):
-    """A member says that it holds the view's starting state on disk and has promised `epoch`."""
+    """A member reports that it has the view's starting state on disk and has promised `epoch`."""
 
     view: ViewId
     epoch: int
@@ -153,35 +161,41 @@ class Synced(msgspec.Struct, frozen=True, kw_only=True, tag="synced"):
 
 
 class Ack(msgspec.Struct, frozen=True, kw_only=True, tag="ack"):
-    """A member says that it has received all entries up to `received`, and has those up to `durable` on disk (view-local numbers).
-    `checked`/`digest`: digest of the configuration after that many entries, now and then, to find a replica that is odd."""
+    """A member reports how far it has got with the entries of a view. The numbers count within the view."""
 
     view: ViewId
-    received: int
-    durable: int
+    received: int  # It has received all entries up to this number.
+    durable: int  # It has the entries up to this number on disk.
+    # Occasionally, `digest` is the digest of the configuration after `checked` entries, which detects a diverging
+    # replica.
     checked: int = 0
     digest: str = ""
 
 
 class Proceed(msgspec.Struct, frozen=True, kw_only=True, tag="proceed"):
-    """The deadline for hellos is over: the view starts without those members in `without` that have not spoken by
-    now."""
+    """The deadline for Hello messages has passed. The view starts without those members in `without` that have not sent
+    one by now.
+    """
 
     view: ViewId
-    without: tuple[int, ...]  # node ids
+    without: tuple[int, ...]  # Node IDs.
 
 
 class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
-    """A piece of one encoded message too long for one datagram of the engine. The parts of one sender come in order."""
+    """A fragment of an encoded message that is too long for one datagram of the engine. The fragments of one sender
+    arrive in order.
+    """
 
-    message: int  # sender's own number
-    number: int  # 0 .. count-1
+    message: int  # The sender's own number for the message.
+    number: int  # From 0 to count - 1.
     count: int
     data: bytes
 
 
 def coded(said: Said) -> Sentence | msgspec.UnsetType:
-    """The value for the field beside an English text: the sentence, or unset for a plain text."""
+    """Return the value for the `said` field that accompanies an English text: the localized message, or unset for plain
+    text.
+    """
     return said if isinstance(said, Sentence) else msgspec.UNSET
 
 
@@ -189,26 +203,29 @@ _IN_A_SECTION = frozenset({"create", "modify", "replace", "delete", "delete-all"
 
 
 def is_of_status(kind: str, section: str | None, xpath: str | None) -> bool:
-    """Whether a CIB operation can change nothing but the status section: an XPath wins over the section, and the other kinds know none."""
+    """Return whether a CIB operation can change only the status section. An XPath overrides the section, and other
+    kinds ignore it.
+    """
     return section == "status" and xpath is None and kind in _IN_A_SECTION
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
     """One CIB operation (see `model.cib.Operation`, encoded by `model.cib`), requested by a client or the DC."""
 
-    request: str  # id given by the client, for asking what became of it
-    origin: str  # node where it was asked
-    client: str  # program, for update-client
+    request: str  # An ID chosen by the client, with which it can ask for the outcome.
+    origin: str  # The node on which it was requested.
+    client: str  # The program, for update-client.
     user: str
     kind: str
     section: str | None = None
     xpath: str | None = None
     xml: bytes | None = None
     allow_create: bool = False
-    forced: bool = False  # without quorum, by the operator: a named fork
-    at: int = 0  # wall seconds at the origin, for cib-last-written
-    command: str = ""  # as it was typed, without secrets; for the history
-    groups: tuple[str, ...] = ()  # of the user, where it was asked: access lists count by them everywhere
+    # The operator forced it without quorum, which creates a named fork of the configuration.
+    forced: bool = False
+    at: int = 0  # Wall-clock seconds at the origin, for cib-last-written.
+    command: str = ""  # The command as it was typed, without secrets, for the history.
+    groups: tuple[str, ...] = ()  # The user's groups at the origin. Every node evaluates the ACLs with them.
 
     @property
     def is_of_status(self) -> bool:
@@ -216,56 +233,57 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
 
     @property
     def repeats_itself(self) -> bool:
-        """Whether the request leads to the same configuration when it is carried out again without the status, which no disk keeps:
-        the journal holds such requests. A patch set names the version that it is for, an XPath may look at the status, and
-        a whole document brings one."""
+        """Return whether replaying the request without the status, which is not stored on disk, gives the same
+        configuration.
+
+        The journal holds such requests. The others are patch sets, which name a version; XPaths, which may test the
+        status; and whole documents, which contain a status.
+        """
         whole = self.kind == "replace" and self.section in (None, "all", "cib")
         return self.kind != "patch" and self.xpath is None and not whole
 
 
 class AttributeUpdate(msgspec.Struct, frozen=True, kw_only=True, tag="attribute"):
-    """Set (`value`) or delete (None) a transient node attribute. `pattern`: names are a regular expression (delete
-    only)."""
+    """Set a transient node attribute, or delete it if `value` is None."""
 
     request: str
     node: str
     name: str
     value: str | None
     set_type: str = "instance_attributes"  # or "utilization"
-    set_id: str | None = None
-    pattern: bool = False
+    set_id: str | None = None  # Or "utilization".
+    pattern: bool = False  # `name` is a regular expression. This is only for deleting.
     private: bool = False
     user: str = ""
 
 
-AS_STARTED = "as_started"  # `meta` of a probe: the configuration has changed since the history was cleared
+# A `meta` key of a probe: the configuration has changed since the history was cleared.
+AS_STARTED = "as_started"
 
 
 class ActionRequest(msgspec.Struct, frozen=True, kw_only=True, tag="action"):
-    """The DC asks `executor` to run an agent's action for `node` (the same node unless it is remote or a guest).
-
-    `key` is Pacemaker's transition key "ACTION:TRANSITION:TARGETRC:UUID": unique. `parameters` are the agent's by plain
-    name; `meta` the CRM_meta_* by name without prefix. `interval_ms` 0: once.
+    """The DC asks `executor` to run an agent's action for `node`. They are the same node unless `node` is a remote or
+    guest node.
     """
 
-    key: str
+    key: str  # Pacemaker's transition key "ACTION:TRANSITION:TARGETRC:UUID", which is unique.
     node: str
     executor: str
-    resource: str  # id as the status section knows it
+    resource: str  # The ID that is used in the status section.
     agent_class: str
     provider: str | None
     agent: str
     operation: str
-    interval_ms: int
+    interval_ms: int  # 0 for an action that runs once.
     timeout_ms: int
     target_rc: int
-    parameters: dict[str, str]
-    meta: dict[str, str] = {}
+    parameters: dict[str, str]  # The agent's parameters by plain name.
+    meta: dict[str, str] = {}  # The CRM_meta_* variables by name, without the prefix.
     start_delay_ms: int = 0
     unfence: bool = False
 
 
-# operations that leave a resource's monitors alone; any other one ends them
+# The operations that leave a resource's monitors running. Any other operation cancels them.
 LEAVES_MONITORS = frozenset({"monitor", "notify", "meta-data", "validate-all"})
 
 
@@ -283,18 +301,16 @@ class ActionCancel(msgspec.Struct, frozen=True, kw_only=True, tag="cancel"):
 class ServiceEvent(msgspec.Struct, frozen=True, kw_only=True):
     """What the kernel or systemd reported before a monitor failed."""
 
-    kind: str  # process, unit, service (one of these two), address or mount
-    name: str  # the address, the mount point, or the agent or unit
-    age_ms: int  # when the result was made; the nodes' clocks may differ
+    kind: str  # process, unit, service (one of those two), address or mount.
+    name: str  # The address, the mount point, or the agent or unit.
+    age_ms: int  # Its age when the result was made. An age is used because the nodes' clocks may differ.
     is_confirmed: bool  # A monitor ran at once and failed. Otherwise the service may have failed later.
 
 
 class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
-    """What came of an action, by its executor. Written to the status section by every replica.
+    """The result of an action, sent by its executor. Every replica writes it to the status section.
 
-    `status` is Pacemaker's op-status: 0 complete, 1 cancelled, 2 timeout, 3 not supported, 4 error, 5 hard error,
-    6 fatal error, 7 not installed, 8 not connected, 9 invalid; -1 pending. A recurring monitor reports changes only. `said`: the reason
-    with its code. Where it has none, this is left out: members of earlier releases encode the same.
+    A recurring monitor reports only changes.
     """
 
     key: str
@@ -307,21 +323,25 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     operation: str
     interval_ms: int
     rc: int
+    # Pacemaker's op-status: 0 complete, 1 cancelled, 2 timeout, 3 not supported, 4 error, 5 hard error, 6 fatal error,
+    # 7 not installed, 8 not connected, 9 invalid, -1 pending.
     status: int
     call_id: int
     reason: str
-    output: str = ""  # bounded, for logs; not kept in the status section
-    started_at: int = 0  # wall seconds (last-run)
-    changed_at: int = 0  # wall seconds (last-rc-change)
+    output: str = ""  # Limited in size. It is for logs, and is not kept in the status section.
+    started_at: int = 0  # Wall-clock seconds (last-run).
+    changed_at: int = 0  # Wall-clock seconds (last-rc-change).
     execution_ms: int = 0
     queue_ms: int = 0
     digest: str = ""
     restart_digest: str | None = None
-    restart_parameters: str | None = None  # space separated, as op-force-restart
+    restart_parameters: str | None = None  # Separated by spaces, as in op-force-restart.
     secure_digest: str | None = None
-    secure_parameters: str | None = None  # as op-secure-params
+    secure_parameters: str | None = None  # As in op-secure-params.
     migrate_source: str | None = None
     migrate_target: str | None = None
+    # `reason` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
+    # releases.
     said: Sentence | msgspec.UnsetType = msgspec.UNSET
     event: ServiceEvent | msgspec.UnsetType = (
         msgspec.UNSET
@@ -329,17 +349,19 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
 
 
 def is_of(resource: str | None, id: str) -> bool:
-    """A clone's plain name stands for its numbered instances too; None for all."""
+    """Return whether `id` belongs to `resource`. A clone's plain name also matches its numbered instances, and None
+    matches all.
+    """
     return resource is None or id == resource or id.rpartition(":")[0] == resource
 
 
 class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
-    """Forget operations and failures: cleanup (failures only), refresh (all), delete of a removed resource, fail
-    counts.
+    """Clear operations and failures: a cleanup (failures only), a refresh (all), the deletion of a removed resource, or
+    fail counts.
 
-    None means all. The controller's `lrm_delete` and `clear_failcount`, and crm_resource's cleanup and refresh. `fences`:
-    of the history of fencing instead, what is over (stonith_admin --history --cleanup). `exact`: that id alone; otherwise a
-    clone's plain name stands for its numbered instances too."""
+    It implements the controller's `lrm_delete` and `clear_failcount`, and crm_resource's cleanup and refresh. A filter
+    that is None matches everything.
+    """
 
     request: str
     node: str | None
@@ -349,34 +371,38 @@ class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
     failures_only: bool = False
     failcounts: bool = True
     history: bool = True
+    # Clear the finished entries of the fencing history instead (stonith_admin --history --cleanup).
     fences: bool = False
+    # Match only this ID. Otherwise a clone's plain name also matches its numbered instances.
     exact: bool = False
 
     def concerns(self, resource: str) -> bool:
-        """Whether it is about the resource that the status section knows by this id."""
+        """Return whether this applies to the resource that has this ID in the status section."""
         return self.resource == resource if self.exact else is_of(self.resource, resource)
 
 
 class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
-    """Power a node off or reboot it (or "on" for unfencing), run by `executor` with `devices` in turn until one
-    level works.
+    """A request to power a node off, reboot it, or unfence it ("on"). `executor` tries `devices` in turn until one
+    level succeeds.
 
-    Names the target's boot id: a newer authenticated boot id voids it. `cause` is kept for history and explanation, in English.
-    `said`: it with its code. A cause that has none leaves this out: members of earlier releases encode the same."""
+    The request names the target's boot ID, and a newer authenticated boot ID voids it.
+    """
 
     id: str
     target: str
-    boot_id: str  # "" unknown (never seen since this cluster started)
+    boot_id: str  # "" if unknown, because the node has not been seen since this cluster started.
     action: str  # reboot | off | on
-    origin: str  # node on which it was asked for
+    origin: str  # The node on which it was requested.
     client: str
     executor: str
     devices: tuple[str, ...]
     timeout_ms: int
     delay_ms: int
-    cause: str
-    at: int  # wall seconds
+    cause: str  # The reason in English, for the history and for explanations.
+    at: int  # Wall-clock seconds.
     attempt: int = 1
+    # `cause` as a localized message. It is omitted if there is none, so that the encoding equals that of earlier
+    # releases.
     said: Sentence | msgspec.UnsetType = msgspec.UNSET
 
     @property
@@ -385,9 +411,7 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
 
 
 class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
-    """What came of a FenceRequest. `confirmed`: the device, or the operator (`by_hand`), says the target is off. `took_ms`: what the device
-    needed for that, by the executor's clock. `said`: the reason with its code. What is not known is left out: members of earlier releases
-    encode the same."""
+    """The result of a FenceRequest. Unset fields are omitted, so that the encoding equals that of earlier releases."""
 
     id: str
     target: str
@@ -395,14 +419,15 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
     action: str
     executor: str
     device: str
-    confirmed: bool
+    confirmed: bool  # The device, or the operator if `by_hand`, says that the target is off.
     by_hand: bool = False
-    unknown: bool = False  # the executor was lost or timed out: it may have happened, it must not be counted on
+    # The executor was lost or timed out. The fencing may have happened, but must not be relied on.
+    unknown: bool = False
     reason: str = ""
     at: int = 0
-    void: bool = False  # a newer boot id came first
-    took_ms: int | msgspec.UnsetType = msgspec.UNSET
-    said: Sentence | msgspec.UnsetType = msgspec.UNSET
+    void: bool = False  # A newer boot ID arrived first.
+    took_ms: int | msgspec.UnsetType = msgspec.UNSET  # How long the device took, by the executor's clock.
+    said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `reason` as a localized message.
 
     @property
     def why(self) -> Said:
@@ -410,14 +435,19 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):
-    """The DC says that a node whose manager is absent has used up its grace; it now counts as lost and will be fenced."""
+    """The DC declares that the grace period of a node whose manager is absent has expired. The node now counts as lost,
+    and will be fenced.
+    """
 
     node: str
     incarnation: int
 
 
 class PeerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="peer-lapsed"):
-    """The DC says that an absent node's right has lapsed by the rule named in `cause` (stonith-enabled=false, lease, watchdog)."""
+    """The DC declares that an absent node's permission to run resources has expired.
+
+    `cause` names the rule: stonith-enabled=false, lease or watchdog.
+    """
 
     node: str
     boot_id: str
@@ -425,23 +455,23 @@ class PeerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="peer-lapsed"):
 
 
 class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
-    """What an arbiter has said to this side. The member that asks writes it, so that every member of the view counts the same. Volatile: a
-    new view begins without.
+    """An arbiter's answer to this partition.
 
-    `verdict`: a value of `model.arbiters.Verdict`. `counts_ms`: how long it still counted when this was written (0: it does
-    not); each member counts it by its own clock, from the moment in which it applies this. `key`: of the question, 0 when the
-    holder takes back what it has told. `holder`: who has the grant; of an arbiter that may object, who asked. `lineage`: what the
-    arbiter has recorded with this grant. `unsettles`: absent nodes that may have had the grant since they were settled; they are lost
-    again."""
+    The member that asked writes it to the log, so that all members of the view count the same votes. It is volatile: a
+    new view begins without it.
+    """
 
     arbiter: str
-    key: int
-    verdict: str
+    key: int  # The key of the request; 0 if the holder withdraws its earlier report.
+    verdict: str  # A value of `model.arbiters.Verdict`.
+    # How long the answer was still valid when this was written; 0 if it is not. Each member counts by its own clock,
+    # from when it applies this.
     counts_ms: int = 0
     token: int = 0
-    holder: str = ""
+    holder: str = ""  # The holder of the grant or, for a veto arbiter, the node that asked.
     detail: str = ""
-    lineage: int = 0
+    lineage: int = 0  # The lineage that the arbiter has recorded with this grant.
+    # Absent nodes that may have had the grant since they were known to be stopped. They count as lost again.
     unsettles: tuple[str, ...] = ()
 
     @property
@@ -450,45 +480,52 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
 
 
 class PromiseStated(msgspec.Struct, frozen=True, kw_only=True, tag="promise"):
-    """A node states its self-fencing promise. With `is_assumed` it withdraws it, and follows the options as earlier releases do."""
+    """A node states its self-fencing promise: its commitment to reset itself within a given time.
+
+    With `is_assumed` it withdraws the promise, and follows the cluster options as earlier releases do.
+    """
 
     node: str
     promise: Promise
     is_assumed: bool = False
-    serial: int = 0  # tells equal statements of one manager apart
+    serial: int = 0  # Distinguishes equal statements of one manager.
 
 
 class PromisesStored(msgspec.Struct, frozen=True, kw_only=True, tag="promises-stored"):
-    """A member has all promises on its disk that were stated up to this place in the view's log."""
+    """A member reports that it has stored on disk all promises that were stated up to this index of the view's log."""
 
     node: str
     index: int
 
 
 class LineageOpened(msgspec.Struct, frozen=True, kw_only=True, tag="lineage"):
-    """Begins the lineage of a view without a majority of the nodes, as its first change would, so that an arbiter can record it."""
+    """Begins the lineage of a view without a majority of the nodes, as its first change would, so that an arbiter can
+    record it.
+    """
 
 
 class TakeoverWord(msgspec.Struct, frozen=True, kw_only=True, tag="word"):
-    """An operator's word about a lost node, once, for this boot of it: it may be taken over `now`, or it may not (`no`),
-    whatever delays and persons were to be waited for."""
+    """An operator's decision about a lost node, made once for this boot of the node.
+
+    It allows the failover now, or forbids it, regardless of any delays or operators that were being waited for.
+    """
 
     request: str
     node: str
     boot_id: str
-    word: str  # "now" | "no"
+    word: str  # The decision: "now" or "no".
     user: str = ""
-    at: int = 0  # wall seconds
-    once: bool = False  # an answer to an alert: refused when somebody has said something already
-    loss: int = 0  # which loss of the node is meant; 0: the present one
+    at: int = 0  # Wall-clock seconds.
+    once: bool = False  # This is an answer to an alert, and is refused if a decision has already been made.
+    loss: int = 0  # Which loss of the node is meant; 0 for the current one.
 
 
 class StopSignal(msgspec.Struct, frozen=True, kw_only=True):
-    """A signal that told a node to stop."""
+    """A signal that asked a node to stop."""
 
     name: str
-    pid: int = 0  # of the sender; 0 if it is not known, or the kernel
-    process: str = ""  # the sender's name; "" if it had exited
+    pid: int = 0  # The sender; 0 if it is unknown or the kernel.
+    process: str = ""  # The sender's name; "" if it had exited.
 
     def format(self) -> str:
         sender = f"{self.process} (PID {self.pid})" if self.process else f"PID {self.pid}"
@@ -496,7 +533,10 @@ class StopSignal(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ShutdownAsked(msgspec.Struct, frozen=True, kw_only=True, tag="shutdown"):
-    """The node wants to leave: empty it. It got a `signal`, or a `user` gave the command. Earlier releases say neither, and ignore both."""
+    """A node wants to leave the cluster, so its resources must be moved away.
+
+    It received a `signal`, or a `user` gave the command. Earlier releases send neither field, and ignore both.
+    """
 
     node: str
     at: int
@@ -505,20 +545,22 @@ class ShutdownAsked(msgspec.Struct, frozen=True, kw_only=True, tag="shutdown"):
 
 
 class ShutdownDone(msgspec.Struct, frozen=True, kw_only=True, tag="left"):
-    """The DC says that the node is empty and may leave. Only this is a clean departure."""
+    """The DC declares that the node runs no resources and may leave. Only this counts as a clean shutdown."""
 
     node: str
 
 
 class IdleAsked(msgspec.Struct, frozen=True, kw_only=True, tag="idle"):
-    """Somebody waits until nothing is left to do. Only the DC knows: it answers with `Noted` of this request, once it is
-    idle. Changes nothing."""
+    """A client waits until the cluster is idle. This entry changes nothing.
+
+    Only the DC knows when that is, and it then answers with a `Noted` for this request.
+    """
 
     request: str
 
 
 class Noted(msgspec.Struct, frozen=True, kw_only=True, tag="note"):
-    """A request's fate that must be known everywhere but changes nothing else (refused, superseded)."""
+    """The outcome of a request (refused, superseded) that all nodes must know, but that changes nothing else."""
 
     request: str
     rc: int
@@ -609,13 +651,16 @@ Message = Union[
 
 
 def is_of_its_view(entry: Entry) -> bool:
-    """Whether it is decided from the view that a node sees, and is void with it though it has not been sent. Who may force a change where
-    there is quorum may not make a fork with it in the next view."""
+    """Return whether an entry was decided from the current view, and so becomes void with that view even if it has not
+    been sent.
+
+    This includes forced changes: one that was requested with quorum must not create a fork in the next view.
+    """
     return isinstance(entry, _OF_ITS_VIEW) or (isinstance(entry, Change) and entry.forced)
 
 
 class Envelope(msgspec.Struct, frozen=True, array_like=True):
-    """What travels through the engine: a message and the view it was meant for. In any other view it is void."""
+    """What is sent through the engine: a message, and the view that it is meant for. It is ignored in any other view."""
 
     view: ViewId
     message: Message

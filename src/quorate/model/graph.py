@@ -1,7 +1,7 @@
-"""A transition graph: the actions that lead from the present state to the wanted one, their order, and their XML.
+"""A transition graph: the ordered actions that lead from the current state to the desired one, and their XML.
 
-Made by `core/scheduler`, run by `core/controller`, shown by tools. The XML is that of Pacemaker's `transition_graph`, which agents' meta
-attributes and `crm_simulate --save-graph` need exactly.
+`core/scheduler` creates it, `core/controller` executes it, and tools display it. The XML is exactly that of Pacemaker's
+`transition_graph`, which agents' meta attributes and `crm_simulate --save-graph` depend on.
 """
 
 from __future__ import annotations
@@ -19,42 +19,41 @@ from quorate.model.time import interval_text
 
 
 class ActionKind(enum.Enum):
-    RESOURCE = "rsc_op"  # run an agent's action on a node
-    PSEUDO = "pseudo_event"  # a point in the order, nothing is run
+    RESOURCE = "rsc_op"  # Run an agent's action on a node.
+    PSEUDO = "pseudo_event"  # A point in the ordering; nothing is run.
     CLUSTER = "crm_event"  # stonith, do_shutdown, lrm_delete, clear_failcount, ...
 
 
 class Action(msgspec.Struct, frozen=True, kw_only=True):
-    """One action. `node` is the target's name; `router` the cluster node that executes it for a remote or guest node.
-
-    `key` is RESOURCE_OPERATION_INTERVALMS (or OPERATION-NODE for cluster events); `attributes` is everything inside
-    the XML's <attributes>: the agent's parameters by plain name and CRM_meta_* values. `under_way`: the transition key of
-    the same operation, which was asked for before and has not ended. `reason`: why a node is fenced, for people; not in the XML.
-    """
+    """One action of a transition."""
 
     id: int
     kind: ActionKind
     operation: (
         str  # start, stop, monitor, promote, demote, notify, migrate_to, migrate_from, reload-agent, stonith, ...
     )
-    key: str
-    node: str | None = None
+    key: str  # RESOURCE_OPERATION_INTERVALMS, or OPERATION-NODE for cluster events.
+    node: str | None = None  # The name of the target node.
     node_uuid: str | None = None
-    router: str | None = None
-    resource: str | None = None  # short id as the status section and the agent know it
-    resource_long: str | None = None  # with the instance number where it differs
+    router: str | None = None  # The cluster node that executes the action for a remote or guest node.
+    resource: str | None = None  # The short ID that the status section and the agent use.
+    resource_long: str | None = None  # The ID with the instance number, if that differs.
     resource_class: str | None = None
     resource_provider: str | None = None
     resource_type: str | None = None
+    # The content of the XML's <attributes>: the agent's parameters by plain name, and the CRM_meta_* values.
     attributes: dict[str, str] = {}
-    downed: tuple[str, ...] = ()  # nodes that are down once this is done (fencing)
+    downed: tuple[str, ...] = ()  # The nodes that are down once this action is done (fencing).
     priority: int = 0
+    # The transition key of the same operation, if it was requested earlier and is still in flight.
     under_way: str = ""
-    reason: Said = ""
+    reason: Said = ""  # Why a node is fenced, for display. It is not in the XML.
 
 
 class Synapse(msgspec.Struct, frozen=True, kw_only=True):
-    """Actions that may begin once every action in `inputs` is confirmed (in our graphs: one action each)."""
+    """Actions that may begin once every action in `inputs` is confirmed. In quorate's own graphs, each synapse has one
+    action.
+    """
 
     id: int
     actions: tuple[Action, ...]
@@ -63,7 +62,7 @@ class Synapse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Graph(msgspec.Struct, frozen=True, kw_only=True):
-    """Options stand as the scheduler computed them; times are milliseconds."""
+    """A transition graph, with the options as the scheduler computed them."""
 
     synapses: tuple[Synapse, ...]
     transition_id: int = 0
@@ -73,13 +72,14 @@ class Graph(msgspec.Struct, frozen=True, kw_only=True):
     stonith_timeout_ms: int = 60_000
     failed_stop_offset: str = "INFINITY"
     failed_start_offset: str = "INFINITY"
-    recheck_at: int | None = None  # wall seconds of the next date that changes the outcome
+    recheck_at: int | None = None  # The next wall-clock second at which a date changes the outcome.
     node_pending_timeout_ms: int = 0
     shutdown_lock_ms: int = 0
 
 
 FEATURE_SET = "3.20.0"
-_NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")  # what may stand as an attribute's name; others become <param>
+# A valid attribute name. Other names are written as <param> elements.
+_NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")
 
 
 def to_element(graph: Graph) -> etree._Element:
@@ -154,11 +154,11 @@ def to_bytes(graph: Graph) -> bytes:
     return b"".join(to_pieces(graph))
 
 
-#
-# A cold start of a large cluster has a hundred thousand actions: written as text, a synapse at a time, they need neither
-# a second tree in memory nor the whole text at once. The bytes are those of `to_element` printed with indents.
+# A streaming writer. A cold start of a large cluster has a hundred thousand actions. Writing them as text, one synapse
+# at a time, avoids holding a second tree or the whole text in memory. The output equals that of `to_element`,
+# pretty-printed.
 
-_SPECIAL = lazy_pattern(r"[^ !#-%'-;=?-\x7f]")  # what cannot stand in an attribute's value as it is
+_SPECIAL = lazy_pattern(r"[^ !#-%'-;=?-\x7f]")  # The characters that must be escaped in an attribute value.
 
 
 def _escape(match: re.Match[str]) -> str:
@@ -172,7 +172,7 @@ def _quoted(value: str) -> str:
 
 
 def to_pieces(graph: Graph) -> Iterator[bytes]:
-    """The XML in pieces of about a synapse each, ASCII."""
+    """Yield the XML as ASCII, in pieces of about one synapse each."""
     head = etree.tostring(to_element(msgspec.structs.replace(graph, synapses=()))).decode()
     if not graph.synapses:
         yield head.encode() + b"\n"
@@ -202,7 +202,7 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
 
 
 def _start(action: Action) -> str:
-    """The action's start tag, not closed."""
+    """Return the action's start tag, without the closing bracket."""
     text = f'<{action.kind.value} id="{action.id}" operation="{_quoted(action.operation)}" operation_key="{_quoted(action.key)}"'
     if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
         text += f' internal_operation_key="{_quoted(action.resource_long + action.key[len(action.resource) :])}"'

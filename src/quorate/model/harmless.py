@@ -1,9 +1,9 @@
-"""Characters that people cannot see: text of others is made harmless to a terminal and its reader, and pasted text is read as meant.
+"""Handle invisible characters: escape them in untrusted text for a terminal, and normalize them in pasted text.
 
-Exit reasons, descriptions, names and attributes are written by people with few rights, by agents and by other machines, and root reads
-them. So what moves a cursor, changes a title, begins a line or turns the direction of text is written out (`\\n`, `\\x9b`, `\\u202e`).
-Every command shows people its text by one of these functions. Programs read other output, which keeps what was written: XML, JSON, and
-values on a pipe.
+Exit reasons, descriptions, names and attributes are written by unprivileged users, agents and other machines, and root
+reads them. So any character that moves the cursor, changes a title, begins a line or reverses the direction of text is
+escaped (`\\n`, `\\x9b`, `\\u202e`). Every command passes its human-readable output through one of these functions.
+Output for programs keeps the original text: XML, JSON, and values on a pipe.
 """
 
 from __future__ import annotations
@@ -15,33 +15,41 @@ from typing import TextIO
 
 from quorate.model.patterns import lazy_pattern
 
-_MOVING = "\x00-\x08\x0b-\x1f\x7f-\x9f"  # control characters but for tab and line feed
+_MOVING = "\x00-\x08\x0b-\x1f\x7f-\x9f"  # The control characters except tab and line feed.
 _TURNING = "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # Source: Unicode Standard Annex 9, "Directional Formatting Characters"
-_PARTING = "\u2028\u2029"  # lines and paragraphs
-_BROKEN = "\ud800-\udfff\ufffe\uffff"  # no characters: bytes that were no UTF-8, which a terminal may take for control characters
+_PARTING = "\u2028\u2029"  # The line and paragraph separators.
+# Non-characters, from bytes that were not UTF-8. A terminal may take those for control characters.
+_BROKEN = "\ud800-\udfff\ufffe\uffff"
 UNSEEN = re.compile(f"[{_MOVING}{_TURNING}{_PARTING}{_BROKEN}]")
 _IN_A_LINE = re.compile(f"[\n{_MOVING}{_TURNING}{_PARTING}{_BROKEN}]")
-_AT_TERMINAL = re.compile(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSEEN.pattern}")  # the colours that our own commands have
+# Also matches the colour codes that quorate's own commands use, so that they can be kept.
+_AT_TERMINAL = re.compile(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSEEN.pattern}")
 _NAMED = {"\n": "\\n", "\r": "\\r"}
 
 
 def one_line(text: str) -> str:
-    """A value within a line, or a whole line."""
+    """Escape a value that must stay on one line, or a whole line."""
     return text if text.isprintable() else _IN_A_LINE.sub(_written_out, text)
 
 
 def harmless(text: str) -> str:
-    """Lines whose line feeds are meant: each value in them has been through `one_line`, or can have none."""
+    """Escape text whose line feeds are intended. Each value in it must have passed through `one_line`, or be unable to
+    contain one.
+    """
     return UNSEEN.sub(_written_out, text)
 
 
 def at_terminal(text: str) -> str:
-    """The last look at what a terminal gets, whatever it is. Colours pass. XML stays the same document: it has references there."""
+    """Escape any output just before it goes to a terminal. Colours are kept. XML gets character references, so it stays
+    the same document.
+    """
     return _AT_TERMINAL.sub(_referred_to if text.startswith("<") else _written_out, text)
 
 
 def in_xml(text: str) -> str:
-    """A document with references to such characters in place of them. Whoever parses it gets what was written."""
+    """Replace such characters in an XML document with character references, so that a parser still gets the original
+    text.
+    """
     return UNSEEN.sub(_referred_to, text)
 
 
@@ -57,12 +65,15 @@ def _referred_to(found: re.Match[str]) -> str:
     return f"&#x{ord(sign):X};" if len(sign) == 1 and "\x7f" <= sign < "\ud800" else _written_out(found)
 
 
-# The encoding in which a program of our own writes: the same for every command.
+# The output encoding, which is the same for every command.
 
 
 def speak(*streams: TextIO | None) -> None:
-    """What is saved is UTF-8 in every locale, as in Pacemaker. A terminal gets its own encoding, and written out what it cannot show. None:
-    a closed stream."""
+    """Configure the encoding of output streams. None stands for a closed stream.
+
+    Redirected output is UTF-8 in every locale, as in Pacemaker. A terminal keeps its own encoding, and gets escapes for
+    what it cannot show.
+    """
     for stream in streams:
         if isinstance(stream, io.TextIOWrapper):
             if stream.isatty():
@@ -71,9 +82,9 @@ def speak(*streams: TextIO | None) -> None:
                 stream.reconfigure(encoding="utf-8", errors="surrogateescape")
 
 
-# Characters that nobody can see, in text that people type or paste: no-break spaces of web pages, signs without width, byte order marks.
-# `visible` reads them as what was meant: a space, a new line, or nothing. Between two letters of which neither is ASCII they stay: there
-# they belong to a text in another script, or to a picture that is made of several.
+# Invisible characters in typed or pasted text: no-break spaces from web pages, zero-width characters, and byte order
+# marks. `visible` replaces them with what was meant: a space, a newline, or nothing. They are kept between two
+# non-ASCII characters, where they belong to text in another script or to a composed emoji.
 
 
 _SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
@@ -89,12 +100,12 @@ _MEANINGS = (
 
 
 def visible(text: str) -> str:
-    """The text with spaces where spaces were meant."""
+    """Return the text with invisible characters replaced by what was meant."""
     return text if text.isascii() else _MISREAD.sub(_meant, text)
 
 
 def unseen(text: str) -> tuple[str, ...]:
-    """The names of the characters that `visible` would change, each once: ("no-break space (U+00A0)",)."""
+    """Return the distinct names of the characters that `visible` would change, such as ("no-break space (U+00A0)",)."""
     if text.isascii():
         return ()
     import unicodedata
@@ -104,7 +115,7 @@ def unseen(text: str) -> tuple[str, ...]:
 
 
 def in_arguments(arguments: Iterable[str]) -> str:
-    """What to say to whoever has typed such characters in a command line; "" where there are none."""
+    """Return a warning about invisible characters in a command line, or "" if there are none."""
     names = unseen(" ".join(arguments))
     return f"nobody can see {', '.join(names)} in the arguments; if a space was meant, type it again" if names else ""
 

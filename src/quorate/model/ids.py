@@ -1,7 +1,7 @@
-"""Identifiers and units shared by every room.
+"""The identifiers and time units that all packages share.
 
-Time is integer nanoseconds. `Nanoseconds` counts on the one monotonic clock of the core (BOOTTIME, which includes
-suspended time); wall-clock time is `WallSeconds` and serves display and rules with dates only.
+Time is in integer nanoseconds. `Nanoseconds` counts on the core's one monotonic clock (BOOTTIME, which includes
+suspended time). Wall-clock time is `WallSeconds`, and is used only for display and for rules with dates.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import NewType
 
 import msgspec
 
-NodeId = NewType("NodeId", int)  # 1 .. 2**31-1, unique in the cluster
+NodeId = NewType("NodeId", int)  # From 1 to 2**31-1, and unique in the cluster.
 Nanoseconds = NewType("Nanoseconds", int)
 WallSeconds = NewType("WallSeconds", int)
 
@@ -19,15 +19,11 @@ SECOND = 1_000_000_000
 
 
 class ViewId(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """Identity of a group view. Grows at every node; one id never stands for two member lists.
+    """The ID of a view (one agreed membership). It grows at every node, and one ID never stands for two member lists."""
 
-    `counter` grows with each change of nodes, `coordinator` is the node that installed it, `minor` counts managers
-    joining and leaving while the nodes stay the same (0 at the installation).
-    """
-
-    counter: int
-    coordinator: int
-    minor: int = 0
+    counter: int  # Grows with each change of the nodes.
+    coordinator: int  # The node that installed the view.
+    minor: int = 0  # Counts managers joining and leaving while the nodes stay the same; 0 at the installation.
 
     def __str__(self) -> str:
         return f"{self.counter}.{self.coordinator}.{self.minor}"

@@ -1,4 +1,4 @@
-"""Finds the passwords and the secret query values in URLs, and masks them."""
+"""Find and mask the passwords and the secret query values in URLs."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from collections.abc import Callable
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MASKED, names_a_secret
 
-# A password may hold "@" and, against RFC 3986, "/", "?" and "#". Digits before a path are a port.
+# A password may contain "@" and, contrary to RFC 3986, also "/", "?" and "#". Digits before a path are a port.
 _URL_PASSWORD = lazy_pattern(r"""(://[^\s/:?#\["]*+:)(?!\d+")([^\s/?#]+(?=@)|(?!\d+[/?#,])(?:(?!://)[^\s"@])++(?=@))""")
 _URL_QUERY = lazy_pattern(r"""(://[^\s?#;"]*+)([^\s"]*+)""")
 _PARAMETER_NAME = lazy_pattern(r"[?&;#]([\w.%\[\]-]++)=")
-_SECRET_VALUE = lazy_pattern(r"""[^&#]*[^&#',)>\\]""")  # a ";" may be part of it
+_SECRET_VALUE = lazy_pattern(r"""[^&#]*[^&#',)>\\]""")  # A ";" may be part of the value.
 _SECRET_PARAMETERS = frozenset(
     {"sig", "signature", "x-amz-signature", "x-goog-signature", "auth", "code", "jwt", "hmac", "pw"}
 )
@@ -22,9 +22,10 @@ def mask_urls(
     hides: Callable[[str], bool] = names_a_secret,
     instead: Callable[[str, str], str] = lambda name, value: MASKED,
 ) -> str:
-    """Return a text without the passwords and the secret query values of its URLs.
+    """Return a text with the passwords and the secret query values of its URLs masked.
 
-    `hides` says which names are those of secrets. `instead` returns what stands for a value, given its name and the value.
+    `is_secret_name` says which parameter names are those of secrets. `replacement` returns the mask for a value, given
+    its name and the value.
     """
     if "://" not in text:
         return text

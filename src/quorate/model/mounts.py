@@ -1,9 +1,11 @@
-"""File systems on disks of this machine, as the kernel lists them, and whether an error has made one read-only.
+"""Parse the kernel's list of disk-backed mounts, and detect file systems that an error has made read-only.
 
-An administrator's `mount -o remount,ro` makes the mount and its file system read-only, and leaves other mounts of that file system as they
-are. After an error of the disk, only the file system is read-only: the mounts still say `rw`. A mount may also be read-only for a
-reason of its own, as that of a snapshot. One look cannot always tell this from an administrator's remount; two can.
-Source: proc_pid_mountinfo(5); fs/ext4/super.c and fs/btrfs/super.c of Linux, what they show after an error.
+An administrator's `mount -o remount,ro` makes the mount and its file system read-only, and leaves other mounts of that
+file system unchanged. After a disk error, only the file system is read-only, and the mounts still say `rw`. A mount may
+also be read-only for a reason of its own, as that of a snapshot is. One sample cannot always distinguish this from an
+administrator's remount, but two can.
+
+Source: proc_pid_mountinfo(5); fs/ext4/super.c and fs/btrfs/super.c of Linux, for what they show after an error.
 """
 
 from __future__ import annotations
@@ -19,22 +21,23 @@ _ESCAPED = (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\"))
 
 
 class Mount(msgspec.Struct, frozen=True, kw_only=True):
-    """A mounted file system. `number`: the kernel's, for as long as it is mounted. `device`: its numbers, as in `/sys/dev/block`; those of
-    btrfs and a few others are none. `has_failed`: an error has made its file system read-only. `has_own_reason`: the mount was read-only
-    before its file system, or has come after that."""
+    """A mounted file system."""
 
-    number: str
-    place: str
-    device: str
+    number: str  # The kernel's mount ID, which is valid while it is mounted.
+    place: str  # The mount point.
+    device: str  # The device numbers, as in `/sys/dev/block`. Those of btrfs and a few others are not real.
     kind: str
     source: str
-    has_failed: bool
-    has_own_reason: bool
+    has_failed: bool  # An error has made its file system read-only.
+    has_own_reason: bool  # The mount was read-only before its file system was, or was mounted after that.
 
 
 def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
-    """The mounts of disks, in the order in which they were mounted: what is mounted later may hide an earlier one of the same place.
-    `before`: from the last look."""
+    """Yield the mounts of disks in the order in which they were mounted; a later one may hide an earlier one at the
+    same mount point.
+
+    `before` is the result of the previous call.
+    """
     by_source: dict[str, list[_Line]] = {}
     found = list(_lines(mountinfo))
     for each in found:
@@ -55,12 +58,12 @@ def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
 
 
 class _Line(NamedTuple):
-    """A line of mountinfo. `fields`: before the dash."""
+    """A line of mountinfo."""
 
-    fields: list[str]
+    fields: list[str]  # The fields before the dash.
     kind: str
     source: str
-    says: list[str]
+    says: list[str]  # The options of the file system itself.
 
     @property
     def number(self) -> str:
@@ -68,12 +71,12 @@ class _Line(NamedTuple):
 
     @property
     def is_read_only(self) -> bool:
-        """Whether this mount is read-only, whatever its file system is."""
+        """Return whether this mount is read-only, regardless of its file system."""
         return "ro" in self.fields[5].split(",")
 
 
 def _lines(mountinfo: str) -> Iterator[_Line]:
-    for line in mountinfo.split("\n"):  # a mount point may contain other line ends
+    for line in mountinfo.split("\n"):  # A mount point may contain other line-ending characters.
         before, _, behind = line.partition(" - ")
         fields, last = before.split(" "), behind.split(" ")
         if len(fields) < 6 or len(last) < 3 or not last[1].startswith("/dev/"):
@@ -95,9 +98,12 @@ def _with_own_reason(found: Iterable[_Line], known: Mapping[str, Mount]) -> set[
 
 
 def _has_failed(mounts: Sequence[_Line], apart: Container[str]) -> bool:
-    """Whether an error has broken a file system, or made it read-only. `mounts`: all of one file system. `apart`: those that are read-only
-    for a reason of their own. In the first look none is known. But a directory that is mounted read-only beside the whole, as for a
-    container, never shows that an administrator wanted the whole so."""
+    """Return whether an error has broken a file system, or made it read-only.
+
+    `mounts` are all mounts of one file system. `own_reason_ids` are those that are read-only for a reason of their own;
+    in the first sample none is known. But a subdirectory that is mounted read-only beside the whole, as for a
+    container, never shows that an administrator made the whole read-only.
+    """
     if any(not _BROKEN.isdisjoint(each.says) for each in mounts):
         return True
     if not any("ro" in each.says for each in mounts):
@@ -108,7 +114,7 @@ def _has_failed(mounts: Sequence[_Line], apart: Container[str]) -> bool:
 
 
 def holding(mounts: list[Mount], path: str) -> Mount | None:
-    """The file system that a path is on."""
+    """Return the mount that contains a path."""
     found = [each for each in mounts if path == each.place or _is_below(path, each.place)]
     return max(enumerate(found), key=lambda pair: (len(pair[1].place), pair[0]))[1] if found else None
 
@@ -118,7 +124,7 @@ def _is_below(path: str, place: str) -> bool:
 
 
 def _plain(text: str) -> str:
-    """A field of mountinfo without its escapes. The kernel writes blanks and some others in octal."""
+    """Unescape a field of mountinfo. The kernel writes spaces and some other characters in octal."""
     for code, character in _ESCAPED:
         text = text.replace(code, character)
     return text

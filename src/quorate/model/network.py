@@ -1,4 +1,4 @@
-"""Packets by which a machine looks at its network, as bytes: ICMP echo, ARP and Neighbour Discovery."""
+"""Build and parse the packets with which a machine probes its network: ICMP echo, ARP and Neighbour Discovery."""
 
 from __future__ import annotations
 
@@ -6,10 +6,9 @@ from ipaddress import IPv4Address, IPv6Address
 
 import msgspec
 
-# ICMP echo for IPv4 and IPv6: the request as bytes, and what counts as its answer.
-# An answer counts only if it is a well-formed echo reply; whether it is the one that was asked for (identifier, sequence, payload,
-# sender) is for who asked. ICMPv6's checksum covers addresses and is the kernel's business, on both ways.
-# Source: RFC 792, RFC 4443 section 4.
+# ICMP echo for IPv4 and IPv6. Only a well-formed echo reply is accepted. The caller must check that it matches the
+# request (identifier, sequence, payload, sender). The ICMPv6 checksum covers the addresses, so the kernel handles it in
+# both directions. Source: RFC 792, RFC 4443 section 4.
 
 PAYLOAD_BYTES = 24
 _HEADER = 8
@@ -26,7 +25,7 @@ class EchoReply(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def echo_request(version: int, identifier: int, sequence: int, payload: bytes) -> bytes:
-    """The bytes of an echo request. `version` of IP: 4 or 6. The numbers are taken modulo 65,536."""
+    """Return an echo request for IP `version` 4 or 6. The numbers are taken modulo 65,536."""
     head = bytes((_REQUEST[version], 0))
     rest = (identifier & 0xFFFF).to_bytes(2, "big") + (sequence & 0xFFFF).to_bytes(2, "big") + payload
     check = checksum(head + b"\0\0" + rest) if version == 4 else 0
@@ -34,7 +33,9 @@ def echo_request(version: int, identifier: int, sequence: int, payload: bytes) -
 
 
 def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False) -> EchoReply | None:
-    """The echo reply in a packet; None for anything else. `has_ip_header`: as a raw IPv4 socket gives it."""
+    """Return the echo reply in a packet, or None for anything else. Set `has_ip_header` for packets from a raw IPv4
+    socket.
+    """
     if has_ip_header:
         stripped = _without_ip_header(packet)
         if stripped is None:
@@ -52,7 +53,7 @@ def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False
 
 
 def checksum(data: bytes) -> int:
-    """The Internet checksum (RFC 1071); 0 over data that contains its own."""
+    """Return the Internet checksum (RFC 1071). It is 0 for data that contains its own valid checksum."""
     padded = data + b"\0" * (len(data) % 2)
     total = sum(int.from_bytes(padded[place : place + 2], "big") for place in range(0, len(padded), 2))
     while total >> 16:
@@ -69,16 +70,17 @@ def _without_ip_header(packet: bytes) -> bytes | None:
     return packet[length:]
 
 
-# Who holds an address on this network: ARP (IPv4) and Neighbour Discovery (IPv6) packets.
-# Frames are Ethernet's. An answer is told as (address, MAC); two MACs for one address are an address used twice.
-# Source: RFC 826, RFC 5227 (probes), RFC 4861 sections 4.3, 4.4.
+# ARP (IPv4) and Neighbour Discovery (IPv6), which show which machine holds an address on this network. The frames are
+# Ethernet frames. A reply is reported as (address, MAC); two MACs for one address mean a duplicate address. Source: RFC
+# 826, RFC 5227 (probes), RFC 4861 sections 4.3, 4.4.
 
 ETHERTYPE_ARP = 0x0806
 BROADCAST = b"\xff" * 6
 NO_MAC = b"\0" * 6
 FRAME_MAX = 1514
-HOP_LIMIT = 255  # Neighbour Discovery from farther away has less: it was routed and is not believed
-_ARP_HEAD = bytes.fromhex("0001 0800 06 04")  # Ethernet, IPv4, their lengths
+HOP_LIMIT = 255  # A Neighbour Discovery packet with a lower hop limit was routed, and is ignored.
+# The types of Ethernet and IPv4, and the lengths of their addresses.
+_ARP_HEAD = bytes.fromhex("0001 0800 06 04")
 _ARP_BYTES = 28
 _ETHERNET = 14
 _SOLICITATION, _ADVERTISEMENT = 135, 136
@@ -87,11 +89,11 @@ _OPTIONS_MAX = 16
 
 
 class AddressHolder(msgspec.Struct, frozen=True, kw_only=True):
-    """A machine (`mac`) that says it has `address`. `is_reply`: it answered; else it announced or asked."""
+    """A machine (`mac`) that claims to have `address`."""
 
     address: str
     mac: str
-    is_reply: bool = True
+    is_reply: bool = True  # It replied. Otherwise it sent an announcement or a request.
 
 
 def mac_text(mac: bytes) -> str:
@@ -99,13 +101,13 @@ def mac_text(mac: bytes) -> str:
 
 
 def arp_request(own_mac: bytes, own_address: str, target: str) -> bytes:
-    """A broadcast question. With `own_address` 0.0.0.0 it is a probe: it changes no neighbour's table."""
+    """Return a broadcast ARP request. With `own_address` 0.0.0.0 it is a probe, which changes no neighbour's table."""
     body = _ARP_HEAD + b"\0\1" + own_mac + IPv4Address(own_address).packed + NO_MAC + IPv4Address(target).packed
     return (BROADCAST + own_mac + ETHERTYPE_ARP.to_bytes(2, "big") + body).ljust(60, b"\0")
 
 
 def parse_arp(frame: bytes) -> AddressHolder | None:
-    """Who claims which address; None for what is no ARP for Ethernet and IPv4, or claims nothing (a probe)."""
+    """Return the sender's claim to an address, or None if the frame is not ARP for Ethernet and IPv4, or is a probe."""
     if len(frame) < _ETHERNET + _ARP_BYTES or int.from_bytes(frame[12:14], "big") != ETHERTYPE_ARP:
         return None
     body = frame[_ETHERNET : _ETHERNET + _ARP_BYTES]
@@ -117,7 +119,7 @@ def parse_arp(frame: bytes) -> AddressHolder | None:
 
 
 def solicitation(own_mac: bytes, target: str) -> bytes:
-    """The ICMPv6 message; the kernel adds the checksum. It goes to `solicited_node(target)`."""
+    """Return an ICMPv6 neighbour solicitation, to be sent to `solicited_node(target)`. The kernel adds the checksum."""
     head = bytes((_SOLICITATION, 0, 0, 0)) + b"\0\0\0\0"
     return head + IPv6Address(target).packed + bytes((_SOURCE_LINK, 1)) + own_mac
 
@@ -127,7 +129,9 @@ def solicited_node(target: str) -> str:
 
 
 def parse_advertisement(message: bytes, hop_limit: int) -> AddressHolder | None:
-    """Who advertises which address; None for what is none, comes from farther away, or names no MAC."""
+    """Return the address claim in a neighbour advertisement, or None if the message is not one, was routed, or names no
+    MAC.
+    """
     if hop_limit != HOP_LIMIT or len(message) < 24 or message[0] != _ADVERTISEMENT or message[1] != 0:
         return None
     target = IPv6Address(message[8:24])

@@ -1,7 +1,8 @@
-"""Names of nodes: NODE1 and node1 are one node, as in Pacemaker.
+"""Case-insensitive node names: NODE1 and node1 are the same node, as in Pacemaker.
 
-People write them in constraints, in lists of fence devices and in files of Corosync; hypervisors print them. What the cluster itself says
-uses one spelling, that of the section `nodes`.
+Node names come from constraints, fence device host lists, Corosync's files and hypervisor output, in any case. The
+cluster's own output always uses the spelling of the `nodes` section.
+
 Source: Pacemaker, lib/common/nodes.c (pcmk__find_node_in_list) and daemons/fenced/fenced_commands.c.
 """
 
@@ -12,7 +13,8 @@ from typing import TypeVar, overload
 
 from quorate.model.patterns import lazy_pattern
 
-NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")  # also of clusters, links and arbiters
+# also for cluster, link and arbiter names
+NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
 Value = TypeVar("Value")
 Default = TypeVar("Default")
 
@@ -22,14 +24,16 @@ def same(one: str, other: str) -> bool:
 
 
 def as_known(name: str, known: Iterable[str]) -> str:
-    """A node's name in the spelling of the known nodes; unchanged if it is not among them."""
+    """Return the name as it is spelled among the known nodes, or unchanged if it is not one of them."""
     names = tuple(known)
     return name if name in names else next((each for each in names if same(each, name)), name)
 
 
 class ByNodeName(dict[str, Value]):
-    """Values by the name of a node, in whatever letters one asks. It keeps the names as they were given; of two that differ only in their
-    letters each is found by its own."""
+    """A dict that is keyed by node name and ignores case on lookup.
+
+    Keys keep their original spelling. If two keys differ only in case, each is found by its exact spelling.
+    """
 
     def __init__(self, values: Mapping[str, Value] | Iterable[tuple[str, Value]] = ()) -> None:
         super().__init__()
@@ -42,7 +46,7 @@ class ByNodeName(dict[str, Value]):
         self._spelt.setdefault(name.lower(), name)
 
     def __reduce__(self) -> tuple[type[ByNodeName[Value]], tuple[dict[str, Value]]]:
-        """Say how copies and recordings make it again: from its values."""
+        """Rebuild the dict from its items when it is copied, or pickled for a recording."""
         return type(self), (dict(self),)
 
     def __missing__(self, name: str) -> Value:

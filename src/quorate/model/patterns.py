@@ -1,6 +1,6 @@
-"""Regular expressions that are compiled when they are first used.
+"""Regular expressions that are compiled on first use.
 
-Most of them read what a given run never meets; compiled at import, they were a quarter of what it takes to start a command.
+A given run never uses most of them. Compiling them all at import took a quarter of a command's start-up time.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ _METHODS = ("findall", "finditer", "fullmatch", "match", "search", "split", "sub
 
 
 class _Pattern:
-    """Stands for a compiled expression. The first use fills the slots with that one's own methods, so later uses cost no more."""
+    """A proxy for a compiled expression. The first use fills the slots with the expression's bound methods, so later
+    uses have no overhead.
+    """
 
     __slots__ = ("_flags", "pattern", *_METHODS)
 
@@ -30,5 +32,7 @@ class _Pattern:
 
 
 def lazy_pattern(text: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
-    """A regular expression that is compiled at its first use, for constants of a module. A mistake in `text` shows at the first use."""
+    """Return a regular expression that is compiled on first use, for module constants. A syntax error in `text` is
+    raised only then.
+    """
     return cast("re.Pattern[AnyStr]", _Pattern(text, flags))

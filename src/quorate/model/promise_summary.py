@@ -1,4 +1,8 @@
-"""The promises of all nodes in a few sentences, for the status, the doctor and `quorate prove`."""
+"""Summarizes the self-fencing promises of all nodes, for the status, `quorate doctor` and `quorate prove`.
+
+A promise is a node's guarantee that it runs no service a stated time after it loses contact with the majority (see
+`model.promises`).
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,9 @@ from quorate.model.sentences import Sentence, say
 
 
 def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
-    """Return one sentence for each distinct promise. The last sentence adds that a pause is not covered, if any node makes a promise."""
+    """Return one message for each distinct promise. If any node makes a promise, the last message adds that a pause is
+    not covered.
+    """
     groups: list[tuple[Sentence, list[str]]] = []
     for entry in promises:
         description = describe(entry.promise)

@@ -1,7 +1,9 @@
-"""A node's self-fencing promise, and what its engine, manager and feeder share in order to keep it.
+"""A node's self-fencing promise, and the data that its engine, manager and feeder share in order to keep it.
 
-A *renewal* is an answer from a majority of the votes: from the nodes of the view, or from an arbiter. A node promises that it runs no
-service a stated time after its last renewal. The other nodes wait for that time before they fail its services over.
+A *renewal* is an answer from a majority of the votes: from the nodes of the view (the current membership), or from an
+arbiter (a third party, such as a quorum device). A node promises that it runs no service a stated time after its last
+renewal. The other nodes wait for that time before they fail its services over. The *feeder* is the process that feeds
+the watchdog and enforces the promise.
 
 Source: docs/decisions/0500-self-fencing-promises.md.
 """
@@ -32,11 +34,12 @@ def has_feeder(watchdog_ms: int, arbiters: Iterable[Arbiter]) -> bool:
 class Promise(msgspec.Struct, frozen=True, kw_only=True):
     """What a node guarantees when it is not renewed. The default promises nothing."""
 
-    off_ms: int = 0  # so long after its last renewal the node runs no service; 0: no promise
+    off_ms: int = 0  # the node runs no service this long after its last renewal; 0: no promise
     has_watchdog: bool = False  # a watchdog enforces it, and not only the feeder process
     resets_when_idle: bool = False  # the node is reset even if it runs no service (stonith-watchdog-timeout)
-    grace_ms: int = 0  # so long after its manager has left the view, the node still accepts renewals
-    reason: str = ""  # what decided the time, or why there is no promise: a code of the table `promise`
+    grace_ms: int = 0  # the node still accepts renewals for this long after its manager has left the view
+    # what determined the time, or why there is no promise: a key in the message table `promise`
+    reason: str = ""
 
     def covers(self, other: Promise) -> bool:
         """Return whether a node that keeps this promise also keeps the other one."""
@@ -67,7 +70,7 @@ def strongest(first: Promise, second: Promise) -> Promise:
 
 
 def describe(promise: Promise) -> Sentence:
-    """Return the promise in words, to follow the name of its node."""
+    """Return a message that describes the promise. It is worded to follow the name of the node."""
     why = say(f"promise.why-{promise.reason or 'unknown'}")
     if not promise.off_ms:
         return say("promise.nothing", why=why)
@@ -87,7 +90,9 @@ def off_ms_within(longest_wait_ms: int, drift_ppm: int = DRIFT_PPM) -> int:
 
 
 def failover_ms(off_ms: int, token_ms: int, drift_ppm: int = DRIFT_PPM) -> int:
-    """Return the time from the loss of a node until its services may start elsewhere. A lease that must expire first comes on top."""
+    """Return the time from the loss of a node until its services may start elsewhere. This excludes any wait for a
+    lease to expire.
+    """
     return token_ms + GRANT_MS + wait_ms(off_ms, drift_ppm)
 
 
@@ -95,52 +100,51 @@ class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The last known promise of one node."""
 
     promise: Promise
+    # The epoch, the index in that view's log, and 1 if the promise is assumed. The highest version is the latest.
     version: tuple[int, int, int] = (
         0,
         0,
         0,
-    )  # epoch, index in that view's log, and 1 if it is assumed; the highest is the latest
-    is_assumed: bool = False  # the node has not stated it: it follows from the options while the node was a member
-    is_older_release: bool = False  # the node ran a release that states no promises
+    )
+    is_assumed: bool = False  # not announced by the node, but derived from the options while it was a member
+    is_older_release: bool = False  # the node ran a release that announces no promises
 
 
 class Renewals(msgspec.Struct, frozen=True, kw_only=True):
     """What the heartbeat engine knows about renewals. Times are BOOTTIME ns."""
 
     view: ViewId | None = None
-    peers: tuple[
-        tuple[int, int], ...
-    ] = ()  # node id, and when this node sent the last heartbeat that the peer answered in the same view
+    # For each peer: its node id, and when this node sent the last heartbeat that the peer answered in the same view.
+    peers: tuple[tuple[int, int], ...] = ()
     manager_at: int = 0  # when this node's manager was last a member of the view
 
 
 class VoteRule(msgspec.Struct, frozen=True, kw_only=True):
-    """Which answers make a majority of one electorate."""
+    """The rule for which answers form a majority of one electorate (a set of voters)."""
 
     votes: tuple[tuple[int, int], ...]  # node id and votes
     needed: int
     tie_breaker: int = 0  # the id of the node with which half of the nodes' votes are enough
-    blocking: int = (
-        0  # so many votes of nodes are enough too, because they leave the other nodes no quorum; 0: none are
-    )
-    grants: tuple[
-        tuple[int, int, int], ...
-    ] = ()  # when an arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked
+    # This many node votes are also enough, because they leave the other nodes without quorum. 0 disables this.
+    blocking: int = 0
+    # For each grant: when the arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked.
+    grants: tuple[tuple[int, int, int], ...] = ()
 
 
 class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager tells the feeder. Times are BOOTTIME ns."""
+    """The instructions that the manager sends to the feeder. Times are BOOTTIME ns."""
 
     node_id: int
-    owed: Promise  # the other nodes may count on this
+    owed: Promise  # the promise that the other nodes may rely on
     requested: Promise  # at least as strong as `owed`; the manager announces it when the feeder enforces it
     needs_watchdog: bool  # without a watchdog, `requested` would be of no use to the other nodes
-    fresh_ms: int  # for so long after a renewal the watchdog is always fed
+    fresh_ms: int  # the watchdog is always fed for this long after a renewal
     is_serving: bool  # a service may be running here
     found_at: int = 0  # when services were found that the cluster did not start under this promise; 0: none were
     rules: tuple[VoteRule, ...] = ()  # two while the settings change
-    view: ViewId | None = None  # the manager's, if the engine tells its own in `Renewals`
-    peers: tuple[tuple[int, int], ...] = ()  # as in `Renewals`, where the manager gets the answers itself (Corosync)
+    view: ViewId | None = None  # the manager's view, if the engine reports its own in `Renewals`
+    # as in `Renewals`, if the manager receives the answers itself (Corosync)
+    peers: tuple[tuple[int, int], ...] = ()
     manager_pid: int = 0  # added by the driver
 
 
@@ -155,7 +159,7 @@ class FeederReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FeederState(msgspec.Struct, frozen=True, kw_only=True):
-    """What the feeder leaves for the manager and for the next feeder. Times are BOOTTIME ns."""
+    """The state that the feeder publishes for the manager and for the next feeder process. Times are BOOTTIME ns."""
 
     report: FeederReport
     checked_at: int

@@ -1,9 +1,12 @@
-"""How Python is started for a program of our own: the beginning of its command line, for every room.
+"""Builds the command lines with which all packages start quorate's own Python programs.
 
-By itself, Python looks for modules first in the directory in which the user stands, where others may have put a `quorate/__init__.py`.
-`-P` leaves that directory out. PYTHONPATH can name it too: an empty place in it, as `PYTHONPATH=$PYTHONPATH:/opt/lib` makes one, is the
-present directory. `-E` leaves out PYTHONPATH and all other variables of Python. The installed commands start with both options, and
-what they start does too. A process that somebody has started without `-E` has its modules from PYTHONPATH, and so have its children.
+By default, Python searches the current directory for modules first, and another user may have put a
+`quorate/__init__.py` there. `-P` excludes that directory. PYTHONPATH can name it too: an empty entry, such as
+`PYTHONPATH=$PYTHONPATH:/opt/lib` can produce, means the current directory. `-E` ignores PYTHONPATH and all other Python
+variables.
+
+The installed commands run with both options, and so do their child processes. A process that was started without `-E`
+loads its modules from PYTHONPATH, and so do its children.
 """
 
 from __future__ import annotations
@@ -21,8 +24,10 @@ def options() -> str:
 
 
 def without_variables(environment: Mapping[str, str]) -> dict[str, str]:
-    """The environment for programs of others, which may be in Python and start it without options: no PYTHONPATH, PYTHONSTARTUP and so
-    on."""
+    """Return the environment without PYTHONPATH, PYTHONSTARTUP and so on.
+
+    This is for third-party programs, which may be written in Python and start it without these options.
+    """
     return {name: value for name, value in environment.items() if not name.startswith("PYTHON")}
 
 
@@ -42,5 +47,5 @@ def installed_command(*arguments: str) -> list[str]:
 
 
 def file(path: str, *arguments: str) -> list[str]:
-    """A program that needs nothing but the standard library. It starts in half the time."""
+    """Return the command line that runs a script that needs only the standard library. It starts in half the time."""
     return [sys.executable, "-IBS", path, *arguments]

@@ -1,7 +1,7 @@
-"""Whether a node could start a service that does not run there: what it is asked, and the facts that it tells of itself.
+"""Messages for the readiness check, which finds out whether a node could start a service that does not run there.
 
-A node is asked for facts only. What they mean is decided where they are compared (`core/readiness`): no node knows whether it is
-itself the odd one. No secret is among them, and no digest of one.
+Nodes only report facts. `core/readiness` compares and interprets them, because a node cannot know whether it is the one
+that differs from the rest. The facts contain no secrets and no digests of secrets.
 """
 
 from __future__ import annotations
@@ -13,45 +13,42 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Said
 
-FACTS_MAX: Final = 20_000  # of one service on one node
-PATHS_MAX: Final = 3000  # that one service may name
+FACTS_MAX: Final = 20_000  # per service and node
+PATHS_MAX: Final = 3000  # the most paths that one service may name
 
 
 class Fact(msgspec.Struct, frozen=True, array_like=True):
-    """One fact about what a service needs on a node. `kind`: what is told. `name`: of what. `value`: "" where there is none. `by`: the
-    parameter or file that names it."""
+    """One fact about something that a service needs on a node."""
 
-    kind: str
-    name: str
-    value: str = ""
-    by: str = ""
+    kind: str  # the type of fact
+    name: str  # the thing that the fact is about
+    value: str = ""  # "" if there is none
+    by: str = ""  # the parameter or file that refers to the thing
 
 
 class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
-    """Asks a node for its facts about these primitives. Answer: `Readiness`.
-
-    `salt`: random, for the digests of this question alone. `also`: (kind, name) of facts that another node has found and this one has not;
-    then nothing else is told. `with_agents`: the agents' own checks are run, too."""
+    """A request for a node's facts about the primitives in `services`. The reply is `Readiness`."""
 
     services: tuple[str, ...]
-    salt: bytes
+    salt: bytes  # random, used only for the digests of this request
+    # The (kind, name) of facts that another node found and this one did not. If there are any, only those are reported.
     also: dict[str, tuple[tuple[str, str], ...]] = {}
-    with_agents: bool = True
+    with_agents: bool = True  # also run the agents' own checks
 
 
 class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node tells of one primitive. `is_active`: it runs on the node. `unseen`: what could not be looked at, with the reason."""
+    """A node's report on one primitive."""
 
     facts: tuple[Fact, ...] = ()
-    is_active: bool = False
-    unseen: tuple[Said, ...] = ()
+    is_active: bool = False  # the primitive runs on the node
+    unseen: tuple[Said, ...] = ()  # what could not be inspected, with the reason
 
 
 class Readiness(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's answer to `CouldStart`. `packages`: the version of each that is installed; empty where that could not be learnt."""
+    """A node's reply to `CouldStart`."""
 
     node: str
-    packages: dict[str, str] = {}
+    packages: dict[str, str] = {}  # the version of each installed package; empty if unavailable
     services: dict[str, PrimitiveReport] = {}
     took_ms: int = 0
 
@@ -60,24 +57,23 @@ _decoder = msgspec.msgpack.Decoder(Readiness)
 
 
 def decode_readiness(data: bytes) -> Readiness:
-    """Decode a node's answer. Raises msgspec.MsgspecError."""
+    """Decode a node's reply. Raises msgspec.MsgspecError."""
     return decoded(_decoder, data)
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
-    """A primitive as its agent would be called. `defaults`: of the agent's metadata, for parameters that are not given. `program`: the
-    agent's file; "" where there is none. `environment`: of the agent, with the secrets."""
+    """A primitive to check, with everything that its agent would be called with."""
 
     id: str
     standard: str
     agent: str
-    program: str = ""
+    program: str = ""  # the agent's file; "" if there is none
     parameters: dict[str, str] = {}
-    defaults: dict[str, str] = {}
-    environment: dict[str, str] = {}
+    defaults: dict[str, str] = {}  # from the agent's metadata, for parameters that are not set
+    environment: dict[str, str] = {}  # the agent's environment, including secrets
     is_active: bool = False
-    group: str = ""  # control group of its processes
-    no_secret: str = ""  # why a parameter's secret value is not known here
+    group: str = ""  # the cgroup of its processes
+    no_secret: str = ""  # why the value of a secret parameter is not known on this node
 
     @property
     def all_parameters(self) -> dict[str, str]:
@@ -85,13 +81,13 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """What is to be looked at on a node. `disks`: mount point -> whether it is mounted here, of the cluster's file systems. `marks`: the
-    node's own names and addresses, which differ by nature."""
+    """The description of what to inspect on a node. `salt`, `also` and `with_agents` are as in `CouldStart`."""
 
     node: str
     candidates: tuple[Candidate, ...]
     salt: bytes
     also: dict[str, tuple[tuple[str, str], ...]] = {}
     with_agents: bool = True
-    disks: dict[str, bool] = {}
+    disks: dict[str, bool] = {}  # for each mount point of a cluster file system, whether it is mounted here
+    # the node's own names and addresses, which are expected to differ between nodes
     marks: tuple[str, ...] = ()

@@ -1,7 +1,8 @@
-"""Messages a user may see, as data: a code, a place, a sentence, a remedy and an exit code.
+"""Diagnostics for users, as data: a code, a location, a message, a remedy and an exit code.
 
-Also the table of exit codes that Pacemaker's tools use, because scripts and agents test for them. Nothing is printed
-here; tools render reports, tests compare codes.
+This module also has the exit codes of Pacemaker's tools, because scripts and agents test for them. It prints nothing:
+the tools render diagnostics, and tests compare their codes.
+
 Source: Pacemaker Explained and `crm_error --exit --list` for numbers and descriptions.
 """
 
@@ -22,7 +23,7 @@ class Severity(enum.Enum):
 
 
 class ExitCode(enum.IntEnum):
-    """Exit status of every command, by Pacemaker's names without their prefix."""
+    """The exit status of a command. The names are Pacemaker's, without the prefix."""
 
     OK = 0
     ERROR = 1
@@ -63,7 +64,7 @@ class ExitCode(enum.IntEnum):
     NOT_YET_IN_EFFECT = 111
     INDETERMINATE = 112
     UNSATISFIED = 113
-    NO_DC = 114  # nothing here ends so
+    NO_DC = 114  # quorate never exits with this code
     TIMEOUT = 124
     DEGRADED = 190
     DEGRADED_PROMOTED = 191
@@ -120,7 +121,7 @@ EXIT_DESCRIPTIONS: dict[int, str] = {
 
 
 def exit_name(code: int) -> str:
-    """`CRM_EX_NOSUCH` for 105; `CRM_EX_UNKNOWN` for a number that has no name."""
+    """Return Pacemaker's name for an exit code, such as `CRM_EX_NOSUCH` for 105, or `CRM_EX_UNKNOWN` if it has none."""
     try:
         return f"CRM_EX_{ExitCode(code).name}"
     except ValueError:
@@ -132,7 +133,7 @@ def exit_description(code: int) -> str:
 
 
 class ReportPlace(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the cause stands. All fields are optional; `line` counts from 1."""
+    """The location of a problem in a document. All fields are optional, and `line` counts from 1."""
 
     element: str | None = None
     id: str | None = None
@@ -144,6 +145,7 @@ class ReportPlace(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def said(self) -> Said:
+        """Return the location as a localized message."""
         where: Said = "" if self.id is None else repr(self.id)
         if self.element is not None:
             where = f"<{self.element} id={self.id!r}>" if self.id is not None else f"<{self.element}>"
@@ -158,14 +160,13 @@ NOWHERE = ReportPlace()
 
 
 class Flaw(msgspec.Struct, frozen=True, kw_only=True):
-    """What is wrong with a document, a value or a change. `code` is stable (tests and scripts match it). `what` and `remedy`: parts of one
-    sentence."""
+    """A problem with a document, a value or a change."""
 
-    code: str
-    what: Said
+    code: str  # stable, because tests and scripts match it
+    what: Said  # what is wrong
     severity: Severity = Severity.ERROR
     place: ReportPlace = NOWHERE
-    remedy: Said = ""
+    remedy: Said = ""  # what to do about it; continues the sentence that `what` begins
     exit_code: int = 1
 
     def __str__(self) -> str:
@@ -173,12 +174,12 @@ class Flaw(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def message(self) -> str:
-        """`what` in English."""
+        """Return `what` in English."""
         return in_words(self.what)
 
     @property
     def said(self) -> Said:
-        """The whole sentence: the place, what is wrong, and the remedy."""
+        """Return the complete localized message: the location, the problem and the remedy."""
         place = self.place.said
         placed = say("flaws.at", place=place, problem=self.what) if place else self.what
         return say("flaws.with-remedy", problem=placed, remedy=self.remedy) if self.remedy else placed

@@ -1,8 +1,11 @@
-"""Values that are not written into the CIB: what a secret is, and what stands there in its place.
+"""Secret resource parameters, whose values are kept out of the CIB, and the rule for which names denote a secret.
 
-The CIB holds `lrm://` for such a parameter. Each node keeps the value in a file that only root reads, named by resource and
-parameter, and beside it the MD5 digest by which `cibsecret check` and the executor see damage (it is no protection).
-Of two values the one with the higher version counts (`next_version`); a deletion is a change too, and is remembered as one.
+The CIB holds `lrm://` in place of the value. Each node stores the value in a file that only root can read, named after
+the resource and the parameter. Next to it is an MD5 digest, with which `cibsecret check` and the executor detect
+corruption. The digest is not a security measure.
+
+Of two values, the one with the higher version wins (`next_version`). A deletion is a change too, and is recorded as
+one.
 """
 
 from __future__ import annotations
@@ -20,16 +23,17 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.shared_settings import SHARED_KEYS
 
 MARK = "lrm://"
-ALTERED = "secrets.altered"  # the value on a node is not what was set
-SUPERSEDED = "secrets.superseded"  # a node has not taken a change
+ALTERED = "secrets.altered"  # message code: the value on a node differs from the one that was set
+SUPERSEDED = "secrets.superseded"  # message code: a node has not accepted a change
 VALUE_BYTES_MAX = 16 * 1024
 SECRETS_MAX = 10_000
 _NAME = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.:@+-]{0,127}")
 
 
-MASKED = "******"  # stands for a value that is not shown
+MASKED = "******"  # shown in place of a hidden value
 
-# Agents seldom mark such a parameter as private. Some names of files and of public keys are among them: to hide those costs nothing.
+# Agents seldom mark these parameters as private. The patterns also match some names of files and public keys, but
+# hiding those is harmless.
 SECRET_NAMES = (
     "*passw*", "*pass[ _.-]phrase*", "*passphrase*", "*secret*", "*token*", "*credential*", "*authorization",
     *(f"*{whose}key*" for whose in ("api", "auth", "access", "priv", "private", "ssh", "shared", "encryption")),
@@ -37,8 +41,8 @@ SECRET_NAMES = (
       for form in (word, f"*[_.-]{word}", f"{word}[_.-]*", f"*[_.-]{word}[_.-]*")),
 )  # fmt: skip
 _SECRET_NAME = lazy_pattern("|".join(fnmatch.translate(name) for name in SECRET_NAMES), re.IGNORECASE)
-# What the cluster itself calls so, and what holds no secret: attributes of the CIB, times of quorate.toml and corosync.conf, and the
-# codes at which lines of the log begin; and an error of Python.
+# Names that match the patterns but hold no secret: CIB attributes, timeouts in quorate.toml and corosync.conf, the
+# codes that begin log lines, and a Python exception.
 OPEN_NAMES = frozenset({
     "transition-key", "operation_key", "internal_operation_key", "notify_key_operation", "notify_key_type",
     "token_ms", *SHARED_KEYS, "token_retransmit", "token_retransmits_before_loss_const", "token_coefficient", "token_warning",
@@ -48,8 +52,10 @@ _NEW_WORD = lazy_pattern(r"(?<=[a-z0-9])(?=[A-Z])")
 
 
 def names_a_secret(name: str) -> bool:
-    """Whether a value is a password, a pass phrase, a key or a token, by its name: the one rule for parameters of agents, for what is
-    shown, and for reports."""
+    """Return whether a name denotes a password, passphrase, key or token.
+
+    This is the only such rule. It is used for agent parameters, for displayed output and for reports.
+    """
     if name in OPEN_NAMES:
         return False
     return _SECRET_NAME.fullmatch(name) is not None or _SECRET_NAME.fullmatch(_NEW_WORD.sub("_", name)) is not None
@@ -66,25 +72,27 @@ _WORDS = (
     "psk",
     "pin",
     "community",
-)  # one is in each such name
+)  # every secret name contains one of these
 
 
 def permission_xpath() -> str:
-    """An XPath for access lists that names the options and parameters of the configuration whose names look like a secret's. XPath has no
-    patterns, so a few more are among them. Fail counts are not: they have the names of resources."""
+    """Return an XPath for ACLs that selects the options and parameters whose names look like those of secrets.
+
+    XPath has no patterns, so it selects a few more than `names_a_secret`. It does not select fail counts, whose names
+    contain resource names.
+    """
     kinds = (_WORDS, tuple(map(str.capitalize, _WORDS)), tuple(map(str.upper, _WORDS)))
     tests = (" or ".join(f"contains(@name,'{word}')" for word in words) for words in kinds)
     return " | ".join(f"/cib/configuration//nvpair[{test}]" for test in tests)
 
 
 class Secret(msgspec.Struct, frozen=True, kw_only=True):
-    """A secret parameter of a resource. `value` None: it was deleted. `changed_at` is its version (`next_version`). Whoever
-    stores a change assigns it."""
+    """A secret parameter of a resource."""
 
     resource: str
     parameter: str
-    value: str | None
-    changed_at: int
+    value: str | None  # None: the secret was deleted
+    changed_at: int  # the version (`next_version`), assigned by the code that stores the change
 
     @property
     def key(self) -> tuple[str, str]:
@@ -102,7 +110,7 @@ def next_version(known: Iterable[int], wall_ns: int) -> int:
 
 
 def problem_of(secret: Secret) -> Sentence | None:
-    """Why it cannot be kept."""
+    """Return why the secret cannot be stored, or None if it can."""
     if not _NAME.fullmatch(secret.resource):
         return say("configuration.secret-resource", name=secret.resource)
     if not _NAME.fullmatch(secret.parameter):

@@ -1,4 +1,7 @@
-"""A sentence for people as data: a code, and the fields that belong into it. `quorate.model.words` has the words, in each language."""
+"""Localized messages as data: a message code, and the fields to fill into its text.
+
+`quorate.model.words` has the text for each code in each language, and formats messages for display.
+"""
 
 from __future__ import annotations
 
@@ -9,30 +12,33 @@ import msgspec
 
 
 class Sentence(msgspec.Struct, frozen=True):
-    """`code`: the part of the program and a name, as in "doctor.no-monitor"."""
+    """A localized message that is not formatted yet."""
 
-    code: str
+    code: str  # the component and a name, such as "doctor.no-monitor"
     fields: Mapping[str, Field]
 
     def __hash__(self) -> int:
         return hash((self.code, *self.fields.values()))
 
 
-Said = Union[Sentence, str]  # a text has come ready: from another node, a file, or a part that has no codes yet
+# A localized message, or text that is already formatted because it comes from another node, a file, or code without
+# message codes.
+Said = Union[Sentence, str]
 Field = Union[Said, int, float, tuple[Said, ...]]
 
 
 def say(code: str, /, **fields: Field) -> Sentence:
+    """Create the localized message with this code and these fields. Nothing is printed."""
     return Sentence(code, fields)
 
 
 def with_remedy(problem: Said, remedy: Said) -> Said:
-    """What is wrong and, last, what to do about it. `halves` takes the two apart."""
+    """Combine a problem and its remedy into one message. `unpack_remedy` separates them again."""
     return say("flaws.and-remedy", problem=problem, remedy=remedy) if remedy else problem
 
 
 def halves(said: Said) -> tuple[Said, Said]:
-    """What is wrong, and what to do about it: "" where the sentence does not say."""
+    """Return the problem and the remedy in a message. The remedy is "" if there is none."""
     if isinstance(said, Sentence) and said.code == "flaws.and-remedy":
         problem, remedy = said.fields["problem"], said.fields["remedy"]
         if isinstance(problem, (Sentence, str)) and isinstance(remedy, (Sentence, str)):
@@ -41,7 +47,7 @@ def halves(said: Said) -> tuple[Said, Said]:
 
 
 def with_texts(said: Sentence, change: Callable[[str], str]) -> Sentence:
-    """The same sentence with each text in its fields changed."""
+    """Return a copy of the message with `transform` applied to every string in its fields, recursively."""
 
     def changed(field: Field) -> Field:
         if isinstance(field, tuple):

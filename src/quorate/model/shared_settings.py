@@ -1,7 +1,9 @@
-"""The settings that all nodes share, each declared once. To add one, add a field to `SharedSettings` (docs/extending.md).
+"""The settings that all nodes share, each declared once. To add one, add a field to `SharedSettings`
+(docs/extending.md).
 
-`Settings` and `Agreed` inherit the fields. The reader of quorate.toml, `quorate set`, the digest and the reference page use their
-declarations. `cluster`, `engine` and `token_ms` are shared, too, but every release has them: they are rows of `settings/options.py`.
+`Settings` and `Agreed` inherit the fields. The quorate.toml parser, `quorate set`, the settings digest and the
+reference page use the declarations. `cluster`, `engine` and `token_ms` are shared too, but every release has them, so
+they are declared in `settings/options.py`.
 """
 
 from collections.abc import Callable
@@ -14,25 +16,27 @@ class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
     """The declaration of a shared setting. The field itself gives the name, the default and the type: int, bool or str."""
 
     text: str  # for the reference page
-    rules: (
-        int  # a number of its own among the rules in `entries`: it keeps its default until all members know these rules
-    )
+    # The setting's own number among the rules (feature levels) in `entries`. It keeps its default until all members
+    # support them.
+    rules: int
     minimum: int | None = None
     maximum: int | None = None
-    values: tuple[Any, ...] = ()  # if only these are allowed
-    during_change: Callable[[Any, Any], Any] = lambda new, former: (
-        new
-    )  # what counts while some nodes may still use the former value
+    values: tuple[Any, ...] = ()  # if not empty, only these values are allowed
+    # Computes the value that applies while some nodes may still use the former one.
+    during_change: Callable[[Any, Any], Any] = lambda new, former: new
 
 
 def longer_or_off(one_ms: int, other_ms: int) -> int:
-    """The longer of two times, or 0 if one of them is switched off by 0."""
+    """Return the longer of two timeouts, or 0 if either is disabled (0)."""
     return max(one_ms, other_ms) if one_ms and other_ms else 0
 
 
 class SharedSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The shared settings that not every release knows. With its default, a setting stands in no digest and no message, and a node behaves
-    as earlier releases do. The order of the fields is that of the stored text: a new one comes last."""
+    """The shared settings that not every release supports.
+
+    A setting at its default appears in no digest or message, and the node behaves like earlier releases. The field
+    order is that of the stored text, so add a new field last.
+    """
 
     token_min_ms: Annotated[
         int,
@@ -55,7 +59,7 @@ SHARED_DEFAULTS = msgspec.structs.asdict(SharedSettings())
 
 
 def not_at_default(settings: SharedSettings) -> dict[str, Any]:
-    """The shared settings that are set, with their values."""
+    """Return the shared settings that differ from their defaults, by name."""
     return {
         name: getattr(settings, name) for name, default in SHARED_DEFAULTS.items() if getattr(settings, name) != default
     }

@@ -1,4 +1,7 @@
-"""Values that travel through a browser: signed, so that nobody else can make one. A key signs for several purposes, which do not mix."""
+"""Signs values that pass through a browser, so that they cannot be forged.
+
+One key serves several purposes, and a signature for one purpose is not valid for another.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,10 @@ def sign(value: msgspec.Struct, key: str, purpose: str) -> str:
 
 
 def read(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
-    """The value in a signed text; None if it is not signed by this key for this purpose, or by another version."""
+    """Return the value in a signed text.
+
+    Return None if it was not signed with this key for this purpose, or if it comes from an incompatible release.
+    """
     body, _, given = text.partition(".")
     if not key or len(text) > CHARACTERS_MAX or not text.isascii():
         return None

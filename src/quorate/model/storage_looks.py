@@ -1,4 +1,4 @@
-"""What the monitors of storage sets have said last, as the status of a CIB has it."""
+"""Reads the latest monitor results of storage sets (RAID arrays on shared disks) from the status section of a CIB."""
 
 from __future__ import annotations
 
@@ -6,13 +6,18 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-FINE, DEGRADED = ("0", "8"), ("190", "191")  # of OCF monitors; the second of each for promoted instances
+# OCF monitor exit codes; the second of each pair is for promoted instances
+FINE, DEGRADED = ("0", "8"), ("190", "191")
 Element = etree._Element
 
 
 def worry_of(root: Element, resource: str, node_id: str = "") -> str | None:
-    """Why a resource that runs is not whole, "" if it is; None if no monitor has said anything since its start. `node_id`: where it is
-    looked at; "": wherever it runs. By the recurring monitor: a probe looks at less."""
+    """Return why a running resource is degraded, "" if it is healthy, or None if no monitor has reported since it
+    started.
+
+    `node_id` selects the node, and "" means wherever it runs. Only the recurring monitor counts, because a probe checks
+    less.
+    """
     states = [each for each in root.iterfind("status/node_state") if node_id in ("", each.get("id"))]
     found = [look for state in states for look in _looks(state, resource)]
     if not found:
@@ -22,6 +27,7 @@ def worry_of(root: Element, resource: str, node_id: str = "") -> str | None:
 
 
 def _looks(state: Element, resource: str) -> Iterator[Element]:
+    """Yield a node's healthy and degraded results of the resource's recurring monitors since its last stop."""
     for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
         if (entry.get("id") or "").partition(":")[0] != resource:
             continue
@@ -33,6 +39,9 @@ def _looks(state: Element, resource: str) -> Iterator[Element]:
 
 
 def _age(entry: Element) -> tuple[int, int]:
-    """A key that sorts records by age: greater for a later one. The last failure of a recurring monitor stays on record beside what this
-    says since, under one call."""
+    """Return a sort key that is greater for a later history entry.
+
+    The last failure of a recurring monitor stays in the history next to its later result, with the same call id, so the
+    time breaks the tie.
+    """
     return int(entry.get("call-id") or 0), int(entry.get("last-rc-change") or 0)

@@ -1,9 +1,15 @@
-"""The storage sets of two controllers, as a configuration describes them.
+"""Reads the storage sets of a dual-controller storage cluster from the configuration.
 
-A set is a RAID on disks that both controllers see, with all above it. Three agents make one: `ocf:heartbeat:makeRAID` with `set=` is the
-set and with `controller=` the claim to a dead controller's disks, `ocf:quorate:VolumeFront` is a volume that both export. A volume with
-files for NFS is a file system and its export, in one group. Where the set belongs and which ports it needs is in its location constraints.
-Only what is written is read here, rules as to their attribute alone.
+A storage set is a RAID on disks that both controllers see, together with everything on top of it. It is built from
+these resources:
+
+- `ocf:heartbeat:makeRAID` with `set=` is the set itself.
+- `ocf:heartbeat:makeRAID` with `controller=` claims the disks of a dead controller.
+- `ocf:quorate:VolumeFront` is a volume that both controllers export.
+- An NFS volume is a file system and its export, in one group.
+
+The set's location constraints give its home node and the ports that it needs. This module only reads the configuration
+as written. It does not evaluate rules, and only looks at the attributes that they test.
 """
 
 from __future__ import annotations
@@ -17,57 +23,56 @@ from .cib.nvpairs import written_parameters
 from .values import score
 
 Element = etree._Element
-RAID, FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"  # agents' types
+# agent types
+RAID, FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"
 MOUNT, NFS_EXPORT, NFS_KEEPER, ADDRESS = "Filesystem", "exportfs", "NfsClients", "IPaddr2"
-MOVE = "cli-"  # ids of the constraints that `crm resource move` and `ban` make
+MOVE = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
 _PROVIDERS = {RAID: "heartbeat", FRONT: "quorate", PORT: "quorate", ETHMONITOR: "heartbeat"}
-_ATTRIBUTES = {PORT: "port", ETHMONITOR: "ethmonitor"}  # what they begin with, if they are not named
+_ATTRIBUTES = {PORT: "port", ETHMONITOR: "ethmonitor"}  # the prefix of each agent's default attribute name
 _CLONES = ("clone", "master")
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True):
-    """A volume of a storage set. `front`: the primitive; `clone`: what it is in ("" for one that was left alone). `clients`: who may use
-    it, nothing for all; `user`: as whom they log in, "" for no password. `known_as`: what its iSCSI targets are called."""
+    """A volume of a storage set, exported over iSCSI."""
 
     name: str
-    front: str
-    clone: str = ""
+    front: str  # the id of the primitive that exports it
+    clone: str = ""  # the id of the enclosing clone; "" if there is none
     serial: str = ""
-    clients: tuple[str, ...] = ()
-    user: str = ""
-    known_as: str = ""
+    clients: tuple[str, ...] = ()  # the clients that may use it; empty for all
+    user: str = ""  # the user name that they log in with; "" if no password is needed
+    known_as: str = ""  # the name used for its iSCSI targets
 
 
 class Share(msgspec.Struct, frozen=True, kw_only=True):
-    """A volume whose files clients reach by NFS. `mount`, `export`, `group`: ids of resources. `clients`: who may mount it.
-    `addresses`: resources of the group that clients connect to. `keeper`: the one that takes open files and locks along, "" none."""
+    """A volume whose files are exported over NFS. `mount`, `export` and `group` are resource ids."""
 
     name: str
     directory: str
     mount: str
     export: str
     group: str
-    clients: str = ""
-    addresses: tuple[str, ...] = ()
-    keeper: str = ""
+    clients: str = ""  # the clients that may mount it
+    addresses: tuple[str, ...] = ()  # the group's virtual IP resources, which clients connect to
+    keeper: str = ""  # the resource that carries open files and locks across a failover; "" if there is none
 
 
 class Port(msgspec.Struct, frozen=True, kw_only=True):
-    """A network interface that the cluster monitors. `attribute`: of a node; it is 0 there while the interface has no link."""
+    """A network interface that the cluster monitors."""
 
     interface: str
-    attribute: str
-    monitor: str
+    attribute: str  # the node attribute that is 0 while the interface has no link
+    monitor: str  # the id of the monitoring resource
 
 
 class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
-    """A RAID set with its volumes. `resource`: its id. `home`: a node, "" if it has none. `journal`: the device of its write cache."""
+    """A RAID set with its volumes."""
 
     name: str
-    resource: str
+    resource: str  # the id of its resource
     disks: tuple[str, ...] = ()
-    journal: str = ""
-    home: str = ""
+    journal: str = ""  # the device of its write cache
+    home: str = ""  # the preferred node; "" if there is none
     ports: tuple[Port, ...] = ()
     volumes: tuple[Volume, ...] = ()
     shares: tuple[Share, ...] = ()
@@ -78,25 +83,24 @@ class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def exported(self) -> tuple[str, ...]:
-        """Names of the volumes that clients can use."""
+        """Return the names of the volumes that clients can use."""
         return (*(each.name for each in self.volumes), *(each.name for each in self.shares))
 
 
 class Storage(msgspec.Struct, frozen=True, kw_only=True):
-    """All storage sets of a configuration. `controllers`: node -> the resource that claims its disks when it is dead. `monitored`: all
-    ports that are looked after."""
+    """All storage sets of a configuration."""
 
     sets: tuple[StorageSet, ...] = ()
-    controllers: Mapping[str, str] = {}
-    monitored: tuple[Port, ...] = ()
+    controllers: Mapping[str, str] = {}  # for each node, the resource that claims its disks when it is dead
+    monitored: tuple[Port, ...] = ()  # all monitored ports
 
     def named(self, name: str) -> StorageSet | None:
-        """The set with this name, or with a resource of this name."""
+        """Return the set with this name or resource id, or None."""
         return next((each for each in self.sets if name in (each.name, each.resource)), None)
 
 
 def storage_of(root: Element) -> Storage:
-    """The storage sets that a configuration describes. `root`: the element `cib`. Nothing where there is no storage set."""
+    """Return the storage sets that the `cib` element `root` describes. The result is empty if there are none."""
     primitives = list(root.iterfind("configuration/resources//primitive"))
     if not any(each.get("type") in (RAID, *_ATTRIBUTES) or each.get("template") for each in primitives):
         return Storage()
@@ -144,6 +148,7 @@ def is_agent(primitive: Element, template: Element | None, kind: str) -> bool:
 
 
 def _volumes(found: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, Volume]]:
+    """Yield each volume together with the name of its set."""
     for primitive, template in found:
         if is_agent(primitive, template, FRONT):
             given = written_parameters(primitive, template)
@@ -164,7 +169,7 @@ def _volumes(found: list[tuple[Element, Element | None]]) -> Iterator[tuple[str,
 
 
 def _shares(root: Element, name: str) -> Iterator[Share]:
-    """File systems on the set's volume group, each with the export of its directory."""
+    """Yield the file systems on the set's volume group whose directories are exported over NFS."""
     begins = (f"/dev/mapper/v{name}-", f"/dev/v{name}/")
     for group in root.iterfind("configuration/resources//group"):
         inside = [
@@ -196,7 +201,7 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
 
 
 def _ports(found: list[tuple[Element, Element | None]]) -> dict[str, Port]:
-    """The monitored ports, by attribute."""
+    """Return the monitored ports, by node attribute."""
     ports: dict[str, Port] = {}
     for primitive, template in found:
         if begin := next((each for kind, each in _ATTRIBUTES.items() if is_agent(primitive, template, kind)), ""):
@@ -212,7 +217,7 @@ def _is_about(location: Element, resource: str) -> bool:
 
 
 def _home(locations: list[Element]) -> str:
-    """The node with the highest score above 0, given plainly or by a rule for its name."""
+    """Return the node with the highest positive score, from a plain location constraint or a rule on the node name."""
     wishes = [(score(each.get("score") or "0"), each.get("node") or "") for each in locations if each.get("node")]
     for rule in (rule for each in locations for rule in each.iterchildren("rule")):
         expressions = list(rule.iter("expression"))
@@ -231,6 +236,8 @@ def _needed(locations: list[Element], ports: Mapping[str, Port]) -> tuple[Port, 
 
 
 def strict_name(text: str) -> str:
-    """A text as it may stand in an iSCSI name (RFC 3722). Initiators write names in lower case, and LIO compares those of targets
-    exactly."""
+    """Return the text in the form allowed in an iSCSI name (RFC 3722).
+
+    Initiators write names in lower case, and LIO compares target names exactly.
+    """
     return text.lower().replace("_", "-")

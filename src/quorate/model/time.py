@@ -1,8 +1,9 @@
-"""ISO 8601 dates, durations and Pacemaker's interval notation, as plain integers.
+"""Converts ISO 8601 dates and durations, and Pacemaker's interval notation, to plain integers.
 
-A moment is wall seconds since 1970 in UTC. A date and time that names no zone is local: whoever reads it gives the zone, UTC if
-none is given. Calendar arithmetic is done on `datetime.date`; a day that does not exist in a month after adding months becomes
-that month's last day.
+A *moment* is wall-clock seconds since 1970 in UTC. A date and time without a zone is local time in the zone that the
+caller gives, by default UTC. Calendar arithmetic uses `datetime.date`. If adding months gives a day that does not
+exist, the last day of that month is used.
+
 Source: ISO 8601; Pacemaker Explained, "Rules", and its notation for intervals.
 """
 
@@ -22,8 +23,8 @@ EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 DAY = 86_400
 _FIRST, _END = (
     (datetime.date(year, 1, 1).toordinal() - EPOCH_DAY) * DAY for year in (2, 9999)
-)  # a zone may still be added
-INTERVAL_MS_MAX = 100 * 365 * DAY * 1000  # so much from now on is still a moment in nanoseconds of 64 bits
+)  # leaves room for adding a zone offset
+INTERVAL_MS_MAX = 100 * 365 * DAY * 1000  # now plus this interval still fits into 64 bits of nanoseconds
 
 
 class Duration(NamedTuple):
@@ -78,7 +79,10 @@ def _parse_day(text: str) -> datetime.date:
 
 
 def other_day(text: str) -> Sentence | None:
-    """What to say of a month without a day: ISO 8601 means its first day, and Pacemaker the day of the year with this number."""
+    """Return a warning if the text is a month without a day, such as 2026-03.
+
+    ISO 8601 means the first day of that month, but Pacemaker reads the number as a day of the year.
+    """
     match = _MONTH.match(text.strip())
     return (
         None if match is None else say("values.month-or-day", text=match[0], first=f"{match[1]}-{int(match[2]):02}-01")
@@ -86,7 +90,9 @@ def other_day(text: str) -> Sentence | None:
 
 
 def _as_meant(text: str) -> str:
-    """How a date is written that somebody has typed as at home: 24.12.2026, 12/24/2026. "YYYY-MM-DD" where that is not certain."""
+    """Return the ISO form of a date in a regional format, such as 24.12.2026 or 12/24/2026, or "YYYY-MM-DD" if it is
+    unclear.
+    """
     match = _AT_HOME.match(text)
     if match is not None:
         first, mark, second, year = int(match[1]), match[2], int(match[3]), int(match[4])
@@ -97,7 +103,7 @@ def _as_meant(text: str) -> str:
 
 
 def _parse_time(text: str) -> tuple[int, int | None]:
-    """Seconds after midnight, and the offset from UTC if one is written."""
+    """Return the seconds after midnight, and the UTC offset if the text has one."""
     text = text.strip()
     offset: int | None = None
     if text.endswith(("Z", "z")):
@@ -126,13 +132,17 @@ def _parse_time(text: str) -> tuple[int, int | None]:
 
 
 def parse_moment(text: str, now: int | None = None, zone: Zone | None = None) -> int:
-    """Wall seconds of an ISO 8601 date, date and time, or time of the day `now` lies in. Raises ValueError."""
+    """Return the wall-clock seconds of an ISO 8601 date, a date and time, or a time on the day of `now`. Raises
+    ValueError.
+    """
     return parse_zoned(text, now, zone)[0]
 
 
 def parse_zoned(text: str, now: int | None = None, zone: Zone | None = None) -> tuple[int, Zone]:
-    """The same, with the zone in which it is written: its own, else `zone`, else that of `now`. A day alone begins at midnight UTC,
-    as for Pacemaker."""
+    """Like `parse_moment`, but also return the zone of the text: its own, or else `zone`, or else that of `now`.
+
+    As in Pacemaker, a date without a time means midnight UTC.
+    """
     zone = zone_of(now) if zone is None else zone
     text = text.strip()
     if not text:
@@ -150,7 +160,9 @@ def parse_zoned(text: str, now: int | None = None, zone: Zone | None = None) -> 
 
 
 def given_time(text: str, now: LocalTime) -> LocalTime:
-    """A moment in which somebody wants to look at rules: the clock on the wall shows what is written. Raises ValueError."""
+    """Parse a time at which a user wants rules to be evaluated. Its local time is the one in the text. Raises
+    ValueError.
+    """
     moment, clock = parse_zoned(text, now)
     return LocalTime(moment, now.zone, clock)
 
@@ -176,7 +188,7 @@ def parse_duration(text: str) -> Duration:
         (
             day_part,
             {"Y": "years", "M": "months", "W": "weeks", "D": "days", "H": "hours", "S": "seconds"},
-        ),  # as in P10S, which is meant often
+        ),  # H and S are accepted without T, because users often write P10S
         (time_part, {"H": "hours", "M": "minutes", "S": "seconds"}),
     ):
         if "".join(number + unit for number, unit in _DURATION.findall(part)) != part:
@@ -200,8 +212,10 @@ def add_months(day: datetime.date, months: int) -> datetime.date:
 
 
 def add_duration(moment: int, span: Duration) -> int:
-    """`moment` plus a calendar-aware span, applied from years down to seconds, by the calendar and clock that count `moment`. Raises
-    ValueError for what is beyond the calendar, which ends with the year 9999."""
+    """Return `moment` plus a calendar-aware span, applied from years down to seconds, without any zone conversion.
+
+    Raises ValueError if the result is outside the calendar, which ends with the year 9999.
+    """
     days, rest = divmod(moment, DAY)
     try:
         day = datetime.date.fromordinal(days + EPOCH_DAY)
@@ -223,12 +237,12 @@ def add_duration(moment: int, span: Duration) -> int:
 
 
 def duration_seconds(span: Duration) -> int:
-    """Length when counted from the epoch (months and years have no length of their own)."""
+    """Return the length of a span when counted from the epoch. Months and years have no fixed length."""
     return add_duration(0, span)
 
 
 class CalendarMoment(NamedTuple):
-    """A moment's fields as `date_spec` names them."""
+    """The calendar fields of a moment, named as in `date_spec`."""
 
     years: int
     months: int
@@ -243,7 +257,7 @@ class CalendarMoment(NamedTuple):
 
 
 def calendar_moment(moment: int, zone: Zone = UTC) -> CalendarMoment:
-    """The fields of a moment, as the calendar and the clock on the wall show it in `zone`."""
+    """Return the calendar fields of a moment in the local time of `zone`."""
     days, rest = divmod(moment + zone.offset(moment), DAY)
     day = datetime.date.fromordinal(days + EPOCH_DAY)
     week_year, week, week_day = day.isocalendar()
@@ -265,10 +279,13 @@ _UNITS_MS = (("ms", 1.0), ("us", 0.001), ("s", 1000.0), ("m", 60_000.0), ("h", 3
 _INTERVAL = lazy_pattern(r"^(-?[0-9]++)(?:\.[0-9]*+)?+\s*+(.*)$")
 
 
-@functools.lru_cache(1024)  # a configuration says "10s" a thousand times
+@functools.lru_cache(1024)  # a configuration repeats the same few values many times
 def parse_interval_ms(text: str | None, default: int | None = None) -> int | None:
-    """Milliseconds of "10s", "5min", "200ms", "PT1H" or a bare number of seconds; `default` when it is none of these. As in
-    Pacemaker a unit is known by how it begins (30seconds), and what stands behind a point does not count."""
+    """Return the milliseconds for "10s", "5min", "200ms", "PT1H" or a bare number of seconds, or `default` for any
+    other text.
+
+    As in Pacemaker, a unit is recognized by its prefix (30seconds), and decimals are ignored.
+    """
     if text is None:
         return default
     text = text.strip()
@@ -289,16 +306,18 @@ def parse_interval_ms(text: str | None, default: int | None = None) -> int | Non
 
 
 def interval_text(ms: int) -> str:
-    """A time as the configuration has it: "10s", or "1500ms" if it is no whole number of seconds."""
+    """Format a time for the configuration: "10s", or "1500ms" if it is not a whole number of seconds."""
     return f"{ms // 1000}s" if ms % 1000 == 0 else f"{ms}ms"
 
 
 def in_calendar(moment: float) -> float:
-    """The same, or the end of the calendar: others write such numbers, and no program can show a date beyond."""
+    """Clamp a moment to the range of the calendar. External data may hold values outside it, which cannot be shown as
+    dates.
+    """
     return max(_FIRST, min(_END, moment))
 
 
 def moment_text(moment: int) -> str:
-    """2024-01-31 12:00:00Z"""
+    """Format a moment in UTC, as in 2024-01-31 12:00:00Z."""
     c = calendar_moment(moment)
     return f"{c.years:04}-{c.months:02}-{c.monthdays:02} {c.hours:02}:{c.minutes:02}:{c.seconds:02}Z"

@@ -1,7 +1,7 @@
-"""Decodes what others have written into values of a given type, within bounds. The only error is `msgspec.DecodeError`.
+"""Decodes untrusted data into values of a given type, within bounds. The only error is `msgspec.DecodeError`.
 
-After an upgrade, a process of an earlier release may load this file beside its own `decoding`. So nothing newer than `decoded` is taken
-from there.
+After an upgrade, a process of an earlier release may import this file while it still has its own `decoding` module
+loaded. So this file must import nothing from there that is newer than `decoded`.
 """
 
 from __future__ import annotations
@@ -15,17 +15,20 @@ import msgspec
 
 from quorate.model.decoding import Decoder, decoded
 
-MESSAGE_DEPTH_MAX = 64  # of containers in containers in a msgpack message
-ATTRIBUTE_CHARACTERS_MAX = 256 * 1024  # of a node attribute that holds JSON
+MESSAGE_DEPTH_MAX = 64  # the nesting depth of containers in a msgpack message
+ATTRIBUTE_CHARACTERS_MAX = 256 * 1024  # the length of a node attribute that holds JSON
 _NO_CHARACTERS = "[\ud800-\udfff\ufffe\uffff]"
 _T = TypeVar("_T")
 
 
 def decode_bounded(decoder: Decoder[_T], data: bytes | memoryview) -> _T:
-    """Decode msgpack of a remote node or a local user, and refuse it if it is too deep to be passed on. Raises msgspec.DecodeError."""
+    """Decode msgpack from a remote node or a local user, and reject it if it is nested too deeply to forward. Raises
+    msgspec.DecodeError.
+    """
     try:
         value = decoded(decoder, data)
-    except MemoryError:  # five bytes can announce four billion items, and early versions of msgspec make room for them
+    # five bytes can announce four billion items, and early versions of msgspec allocate space for them
+    except MemoryError:
         raise msgspec.DecodeError("the message announces more than fits into memory") from None
     level: list[object] = [value]
     for _ in range(MESSAGE_DEPTH_MAX + 1):
@@ -54,8 +57,11 @@ def decode_msgpack(data: bytes | memoryview, kind: Any = Any) -> Any:
 
 
 def decode_attribute(text: str | None, kind: type[_T]) -> _T | None:
-    """Return the value of a node attribute that holds JSON, or None if it is unset, too long or malformed. Whoever may set attributes may
-    have written it. Its strings contain no non-characters, so the value can be stored in XML again as JSON."""
+    """Return the value of a node attribute that holds JSON, or None if it is unset, too long or malformed.
+
+    Any user who may set attributes could have written it. Unicode non-characters in its strings are replaced, so that
+    the value can be stored in XML again as JSON.
+    """
     if not text or len(text) > ATTRIBUTE_CHARACTERS_MAX:
         return None
     try:

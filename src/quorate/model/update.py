@@ -1,7 +1,9 @@
-"""An update of the nodes as data: the run that all members hold, and what the updater of a node tells of its work (docs/update.md).
+"""The data types of a rolling update of the nodes: the replicated run, and the reports of each node's updater
+(docs/update.md).
 
-`Updates` is replicated state: one line of JSON in a set of the cluster's own (`model/cib/update_marks`). A `OrderResult` is a private
-attribute of its node, so it goes with the node, and the updater tells it again from its own disk.
+`Updates` is replicated state: one line of JSON in a property set that the cluster owns (`model/cib/update_marks`). Each
+step of a run gives the nodes an *order*. A node reports the `OrderResult` in a private attribute. The attribute is lost
+when the node leaves, and the updater then publishes it again from its own disk.
 """
 
 from __future__ import annotations
@@ -14,11 +16,11 @@ import msgspec
 from quorate.model.sentences import Said
 from quorate.model.untrusted import decode_attribute
 
-WORD: Final = "quorate-update"  # the attribute
-STEP: Final = "update:"  # with which the ids of its changes begin
-EARLIER_MAX = 12  # runs that are remembered
-STOPS_MAX = 5  # of one run
-LISTED_MAX = 300  # packages that a word names
+WORD: Final = "quorate-update"  # the node attribute that holds the `OrderResult`
+STEP: Final = "update:"  # the id prefix of the changes that an update makes
+EARLIER_MAX = 12  # finished runs that are kept
+STOPS_MAX = 5  # per run
+LISTED_MAX = 300  # packages listed in one result
 TEXT_MAX = 600  # characters of a problem or a note
 _NAME_MAX = 128  # characters of the name or version of a package
 _COUNT_MAX = 1_000_000  # packages of one update
@@ -28,19 +30,19 @@ Reboot = Literal["never", "when-needed", "always"]
 
 
 class UpdateStep(enum.Enum):
-    """The steps of an update. From `CLEARING` to `WATCHING` they are about one node, and are gone through for each."""
+    """The steps of an update. Those from `CLEARING` to `WATCHING` concern one node, and are repeated for each node."""
 
     SURVEYING = "surveying"  # each node finds out what it would install
-    PLANNED = "planned"  # somebody reads the plan
+    PLANNED = "planned"  # an operator reviews the plan
     FETCHING = "fetching"  # each node downloads
-    WAITING = "waiting"  # for the window, and for a cluster at rest
+    WAITING = "waiting"  # for the time window, and for the cluster to be idle
     CLEARING = "clearing"  # the node asks whether the cluster can do without it
-    EMPTYING = "emptying"
+    EMPTYING = "emptying"  # services move off the node
     INSTALLING = "installing"  # the node leaves, installs, reboots, and joins
     CHECKING = "checking"  # whether it could start the services
     RETURNING = "returning"
-    WATCHING = "watching"  # its services, and the user's check
-    FINISHING = "finishing"  # services go where the configuration wants them
+    WATCHING = "watching"  # monitoring its services, and running the user's check
+    FINISHING = "finishing"  # services move to where the configuration prefers them
     HELD = "held"
     STOPPED = "stopped"
     DONE = "done"
@@ -60,46 +62,39 @@ AT_REST = (UpdateStep.HELD, UpdateStep.STOPPED)
 
 
 class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The options of an update. `program`: in place of the package manager. `between`: minutes of the day, by the DC's clock. `timeout_s`:
-    of each step. `may_stop`: primitives that need no second place. `is_drilled`: nodes are compared as by `quorate drill --check`."""
+    """The options of an update."""
 
     reboot: Reboot = "when-needed"
-    program: tuple[str, ...] = ()
+    program: tuple[str, ...] = ()  # a command to run instead of the package manager
     check: tuple[str, ...] = ()
-    between: tuple[int, int] | None = None
+    between: tuple[int, int] | None = None  # the time window in minutes of the day, by the DC's clock
     hold_after: int = 0
-    timeout_s: int = 1800
+    timeout_s: int = 1800  # for each step
     watch_s: int = 30
-    may_stop: tuple[str, ...] = ()
-    is_drilled: bool = True
+    may_stop: tuple[str, ...] = ()  # primitives that need no other node to run on
+    is_drilled: bool = True  # compare the nodes as `quorate drill --check` does
 
 
 class Turn(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One node of a run. `packages`: how many it installs. `has_work`: something to install, or a reboot. `trials`: services that are to
-    run on it first; `is_tried`: they prefer it. `is_suspect`: it was touched, and has not passed all checks since. `is_installed`: its
-    packages are complete. `interruptions`: of its installation."""
+    """The progress of one node in a run."""
 
     node: str
-    packages: int = 0
-    has_work: bool = True
-    trials: tuple[str, ...] = ()
-    is_tried: bool = False
-    is_suspect: bool = False
-    is_installed: bool = False
+    packages: int = 0  # how many packages it installs
+    has_work: bool = True  # it has something to install, or must reboot
+    trials: tuple[str, ...] = ()  # services that are to be tried on it first
+    is_tried: bool = False  # those services now prefer this node
+    is_suspect: bool = False  # it was modified, and has not passed all checks since
+    is_installed: bool = False  # its packages are completely installed
     is_done: bool = False
     has_rebooted: bool = False
-    interruptions: int = 0
+    interruptions: int = 0  # how often its installation was interrupted
     began_at: int = 0
     ended_at: int = 0
     notes: tuple[str, ...] = ()
 
 
 class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One run of an update. `order`: grows with each step, and names what the nodes are to do in it. `node`: whose turn it is. `emptied`:
-    the node that takes no services. `boots`: of all nodes when the turn began; the node's own as its order has it. `serving`: primitives
-    that ran then. `doubt`: why the run stops as soon as the node is back. `is_agreed`: somebody has said yes to the plan. `is_ending`: it
-    was abandoned while a node was away. `has_begun`: a node was done since the start or the last `resume`. `stops`: causes, the last one is
-    the present one."""
+    """One run of an update."""
 
     id: str
     by: str
@@ -107,22 +102,24 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     turns: tuple[Turn, ...]
     options: Options = msgspec.field(default_factory=Options)
     step: UpdateStep = UpdateStep.SURVEYING
-    order: int = 0
+    order: int = 0  # increases with each step, and identifies the order that the nodes execute in it
     step_at: int = 0
-    node: str = ""
-    emptied: str = ""
+    node: str = ""  # the node whose turn it is
+    emptied: str = ""  # the node that accepts no services
+    # The boot ids of all nodes when the turn began. For the node whose turn it is, this is the boot id that its order
+    # refers to.
     boots: dict[str, str] = {}
-    serving: tuple[str, ...] = ()
-    doubt: Said = ""
-    is_agreed: bool = False
+    serving: tuple[str, ...] = ()  # the primitives that were running when the turn began
+    doubt: Said = ""  # why the run must stop as soon as the node is back
+    is_agreed: bool = False  # an operator has approved the plan
     is_fetched: bool = False
-    is_ending: bool = False
-    has_begun: bool = False
-    stops: tuple[Said, ...] = ()
+    is_ending: bool = False  # the run was abandoned while a node was offline
+    has_begun: bool = False  # a node was completed since the start or the last `resume`
+    stops: tuple[Said, ...] = ()  # the reasons for which the run stopped; the last is the current one
 
     @property
     def key(self) -> str:
-        """The key of the present order."""
+        """Return the key of the current order."""
         return f"{self.id}/{self.order}"
 
     @property
@@ -135,27 +132,27 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def preferred(self) -> tuple[tuple[str, str], ...]:
-        """(service, node) of all that is tried on a patched node."""
+        """Return (service, node) for each service that is being tried on an updated node."""
         if self.step is UpdateStep.FINISHING:
             return ()
         return tuple((service, turn.node) for turn in self.turns if turn.is_tried for service in turn.trials)
 
 
 class Rebooting(msgspec.Struct, frozen=True, kw_only=True):
-    """A node whose system has asked for a reboot, and that may go in this boot of it."""
+    """A node whose operating system has requested a reboot, and that is allowed to reboot during the boot `boot_id`."""
 
     node: str
     boot_id: str
 
 
 class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """`serial` grows by one with each change, which the log has under the id `request`. `earlier`: runs that are over, the oldest first."""
+    """The replicated state of all updates."""
 
-    serial: int = 0
-    request: str = ""
+    serial: int = 0  # increases by one with each change
+    request: str = ""  # the id of that change in the log
     run: UpdateRun | None = None
     rebooting: Rebooting | None = None
-    earlier: tuple[UpdateRun, ...] = ()
+    earlier: tuple[UpdateRun, ...] = ()  # finished runs, oldest first
 
     @property
     def text(self) -> str:
@@ -163,7 +160,7 @@ class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Package(msgspec.Struct, frozen=True, array_like=True):
-    """A package that an update installs. `former`: "" for a new one."""
+    """A package that an update installs. `former` is the installed version, or "" for a new package."""
 
     name: str
     version: str
@@ -171,22 +168,24 @@ class Package(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Survey(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a node would install with `manager`. `count`: of all packages; a word names only the first ones. `kept_back`: newer ones that it
-    will not install. `reboot`: why one is expected."""
+    """What a node would install with the package manager `manager`."""
 
     manager: str
-    count: int = 0
+    count: int = 0  # the total number of packages; `packages` lists only the first ones
     packages: tuple[Package, ...] = ()
-    kept_back: tuple[str, ...] = ()
-    reboot: str = ""
+    kept_back: tuple[str, ...] = ()  # packages with newer versions that it will not install
+    reboot: str = ""  # why a reboot is expected
 
 
 Outcome = Literal["", "working", "done", "failed", "interrupted", "skipped"]
 
 
 class OrderResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What came of the order `key`, told in the boot `boot_id`. `interrupted`: the machine or the updater ended in the middle. `skipped`:
-    nothing was begun. `wants_reboot`: the system waits for its turn."""
+    """The result of the order `key`, reported during the boot `boot_id`.
+
+    The outcome "interrupted" means that the machine or the updater stopped partway. "skipped" means that nothing was
+    started.
+    """
 
     boot_id: str
     key: str = ""
@@ -195,7 +194,7 @@ class OrderResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     survey: Survey | None = None
     has_rebooted: bool = False
     notes: tuple[str, ...] = ()
-    wants_reboot: bool = False
+    wants_reboot: bool = False  # the operating system is waiting for its turn to reboot
 
     @property
     def text(self) -> str:
@@ -203,8 +202,11 @@ class OrderResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
 
 def read_word(text: str | None) -> OrderResult | None:
-    """Return the result that a node reports in its attribute, or None if it is not sound. A remote node may be untrusted, and parts of the
-    result go into the configuration, so each part is cut to its bound."""
+    """Return the result that a node reports in its attribute, or None if it is invalid.
+
+    A remote node may be untrusted, and parts of the result go into the configuration, so each part is truncated to its
+    limit.
+    """
     word = decode_attribute(text, OrderResult)
     if (
         word is None
@@ -233,11 +235,11 @@ def _bounded(survey: Survey) -> Survey:
 
 
 def has_work(survey: Survey, options: Options) -> bool:
-    """Whether the node has to be emptied."""
+    """Return whether the node has anything to install or must reboot, so that its services have to be moved off."""
     reboots = options.reboot == "always" or (options.reboot == "when-needed" and bool(survey.reboot))
     return bool(survey.count or options.program) or reboots
 
 
 def clock_of(between: tuple[int, int]) -> str:
-    """A window of the day as `--between` has it."""
+    """Format a daily time window in the syntax of `--between`."""
     return "-".join(f"{minute // 60:02}:{minute % 60:02}" for minute in between)

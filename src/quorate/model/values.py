@@ -1,6 +1,8 @@
-"""What a word of the configuration means: true or false, a whole number, a score; and how scores add up. Times are in `model.time`.
+"""Parses booleans, integers and scores in the configuration, and adds scores. Times are in `model.time`.
 
-Every reader of options, meta attributes, constraints and agents' metadata asks here, so that a word means the same to all.
+All code that reads options, meta attributes, constraints or agent metadata uses this module, so that a value means the
+same everywhere.
+
 Source: Pacemaker Explained, "Scores" and the types of its options.
 """
 
@@ -10,7 +12,7 @@ from typing import Final
 
 INFINITY: Final = 1_000_000
 INTEGER_MAX: Final = (1 << 63) - 1
-_DIGITS_SAFE = 18  # whatever they are
+_DIGITS_SAFE = 18  # any number with this many digits fits into 64 bits
 TRUE_WORDS: Final = ("true", "on", "yes", "y", "1")
 FALSE_WORDS: Final = ("false", "off", "no", "n", "0")
 _BOOLEANS = dict.fromkeys(TRUE_WORDS, True) | dict.fromkeys(FALSE_WORDS, False)
@@ -25,19 +27,23 @@ _SCORE_WORDS = {
 
 
 def boolean(text: str | None) -> bool | None:
-    """The truth value of a word, in any case of letters; None when it is absent or neither (with a blank beside it, too, as in
-    Pacemaker)."""
+    """Return the boolean value of the text, ignoring case, or None if it is absent or invalid.
+
+    As in Pacemaker, surrounding whitespace makes it invalid.
+    """
     return None if text is None else _BOOLEANS.get(text.lower())
 
 
 def is_true(text: str | None, default: bool = False) -> bool:
-    """The truth value of a word; `default` when it is absent or neither true nor false."""
+    """Return the boolean value of the text, or `default` if it is absent or invalid."""
     found = boolean(text)
     return default if found is None else found
 
 
 def parse_integer(text: str) -> int | None:
-    """The whole number at the beginning, with or without a sign, as Pacemaker reads "5x" and "1.5"; None when there is none."""
+    """Return the leading integer, with an optional sign, as Pacemaker reads "5x" and "1.5". Return None if there is
+    none.
+    """
     text = text.strip()
     digits = text[1:] if text[:1] in ("+", "-") else text
     end = len(digits) - len(digits.lstrip("0123456789"))
@@ -47,8 +53,11 @@ def parse_integer(text: str) -> int | None:
 
 
 def whole(digits: str) -> int:
-    """The number of a row of digits. One that 64 bits cannot hold counts as the greatest that they can, as in Pacemaker: whatever reads,
-    sends or stores it afterwards would fail."""
+    """Convert a string of digits to an integer.
+
+    As in Pacemaker, a number that exceeds 64 bits is capped at the maximum. Otherwise later code would fail to read,
+    send or store it.
+    """
     if len(digits) <= _DIGITS_SAFE:
         return int(digits)
     digits = digits.lstrip("0")
@@ -56,12 +65,12 @@ def whole(digits: str) -> int:
 
 
 def clamp(value: int) -> int:
-    """The value, kept between -INFINITY and INFINITY."""
+    """Return the value, limited to the range from -INFINITY to INFINITY."""
     return max(-INFINITY, min(INFINITY, value))
 
 
 def parse_score(text: str | None, default: int = 0) -> int | None:
-    """The score that `text` stands for, `default` when absent, None when it is not a score."""
+    """Return the score in `text`, `default` if it is absent, or None if it is not a score."""
     if text is None:
         return default
     value = parse_integer(text)
@@ -69,8 +78,10 @@ def parse_score(text: str | None, default: int = 0) -> int | None:
 
 
 def expand_score(old: str | None, name: str, value: str) -> str:
-    """The new value of an attribute that may count up. `name++` and `name+=N` add to the old value, within plus and minus INFINITY;
-    all else is taken as it is."""
+    """Return the new value of an attribute.
+
+    `name++` and `name+=N` add to the old value, within plus and minus INFINITY. Any other value is used as it is.
+    """
     if not value.startswith(name):
         return value
     rest = value[len(name) :]
@@ -85,7 +96,7 @@ def expand_score(old: str | None, name: str, value: str) -> str:
 
 
 def score(text: str) -> int:
-    """A score's number; what is not one counts as 0, as in Pacemaker."""
+    """Return the numeric value of a score. As in Pacemaker, invalid text counts as 0."""
     words = {
         "INFINITY": INFINITY,
         "+INFINITY": INFINITY,
@@ -100,12 +111,12 @@ def score(text: str) -> int:
     number = "".join(digits[: next((i for i, c in enumerate(digits) if not ("0" <= c <= "9")), len(digits))])
     if not number:
         return 0
-    number = number.lstrip("0")[:8] or "0"  # more digits than INFINITY has say no more
+    number = number.lstrip("0")[:8] or "0"  # more digits cannot change the clamped result
     return clamp(-int(number) if text.strip().startswith("-") else int(number))
 
 
 def add_scores(a: int, b: int) -> int:
-    """The sum of two scores, with Pacemaker's rules for the infinities: minus infinity wins over everything."""
+    """Return the sum of two scores by Pacemaker's rules for infinity, in which -INFINITY overrides everything."""
     if a <= -INFINITY or b <= -INFINITY:
         return -INFINITY
     if a >= INFINITY or b >= INFINITY:

@@ -1,6 +1,7 @@
-"""What the kernel says of a watchdog's driver, without opening it: to open it would arm it.
+"""Interprets what the kernel reports about a watchdog driver. The device is not opened, because that would arm it.
 
-Decided here: whether the driver can wait as long as the settings say, and what it means that it cannot be disarmed (`nowayout`).
+This module checks whether the driver supports the configured timeout, whether it can be disarmed (`nowayout`), and
+whether softdog would really reset the machine.
 
 Source: the kernel's Documentation/ABI/testing/sysfs-class-watchdog.
 """
@@ -19,16 +20,16 @@ FILE_BYTES_MAX = 256
 SOFTDOG = "Software Watchdog"  # the identity of the module softdog
 _LOGGED_NOBOOT = lazy_pattern(r"(?:softdog|Software Watchdog)[^\n]*initialized[^\n]*soft_noboot=(-?\d+)")
 _NOBOOT = lazy_pattern(r"(?:^|[\s.])soft[_-]noboot=(\S+)")
-_FIRST = (10, 130)  # /dev/watchdog: the old name of /dev/watchdog0, without files of its own
+_FIRST = (10, 130)  # /dev/watchdog, the legacy name of /dev/watchdog0, has no sysfs files of its own
 
 
 class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """What a watchdog's driver can do. `most_s` 0: any time. All 0 and empty: the kernel says nothing."""
+    """The capabilities of a watchdog driver. All fields are 0 or empty if the kernel reports nothing."""
 
     identity: str = ""
-    least_s: int = 0
-    most_s: int = 0
-    is_for_good: bool = False  # nowayout
+    least_s: int = 0  # the minimum timeout
+    most_s: int = 0  # the maximum timeout; 0: no limit
+    is_for_good: bool = False  # nowayout: once armed, it cannot be disarmed
 
     @property
     def shown(self) -> str:
@@ -36,12 +37,12 @@ class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def directory(major: int, minor: int) -> str:
-    """Where the files of a device with these numbers are."""
+    """Return the sysfs directory of the device with these numbers."""
     return "/sys/class/watchdog/watchdog0" if (major, minor) == _FIRST else f"/sys/dev/char/{major}:{minor}"
 
 
 def driver(files: Mapping[str, str]) -> DriverLimits:
-    """The driver that these contents of its files describe; those that are not there or make no sense are passed over."""
+    """Return the driver's capabilities from the contents of its sysfs files. Missing or invalid files are ignored."""
 
     def number(name: str) -> int:
         text = files.get(name, "").strip()
@@ -56,12 +57,12 @@ def driver(files: Mapping[str, str]) -> DriverLimits:
 
 
 def seconds(timeout_ms: int) -> int:
-    """A time-out in whole seconds, rounded up: drivers count whole ones."""
+    """Return a timeout in whole seconds, rounded up, because drivers count in whole seconds."""
     return -(-timeout_ms // 1000)
 
 
 def problem_of_time(known: DriverLimits, timeout_ms: int) -> Said:
-    """Why the watchdog cannot be armed with this time, and the remedy; "" for nothing."""
+    """Return why the watchdog cannot be armed with this timeout, with the remedy, or "" if it can."""
     wanted = seconds(timeout_ms)
     if wanted < known.least_s:
         return _with_time(say("watchdog.time-short", least_s=known.least_s, wanted_s=wanted), known.least_s)
@@ -75,7 +76,7 @@ def _with_time(problem: Said, possible_s: int) -> Said:
 
 
 def problem_of_stopping(known: DriverLimits, timeout_ms: int) -> Said:
-    """What it means that the watchdog cannot be disarmed, and the remedy; "" for nothing."""
+    """Return a warning with a remedy if the watchdog cannot be disarmed, or "" if it can."""
     if not known.is_for_good:
         return ""
     return with_remedy(say("watchdog.not-disarmed", end_s=seconds(timeout_ms)), say("watchdog.let-disarm"))

@@ -1,7 +1,8 @@
-"""Time zones as data: how far the clock on the wall is from UTC, and when that changes.
+"""Time zones as data: the offset of local time from UTC, and when it changes.
 
-A `Zone` holds a compiled time zone (TZif), or nothing for UTC. Who reads the machine's zone (`find_zone` says how) hands it
-on together with the time, so that whoever has both comes to the same answer.
+A `Zone` holds a compiled time zone (TZif), or nothing for UTC. Code that reads the machine's zone (see `find_zone`)
+passes it on together with the time, so that every recipient computes the same result.
+
 Source: RFC 8536 (TZif); POSIX.1-2017, chapter 8.3, TZ; tzset(3).
 """
 
@@ -23,25 +24,28 @@ LOCAL_FILE = "/etc/localtime"
 DIRECTORY = "/usr/share/zoneinfo"
 DAY = 86_400
 _SAMPLE_DAYS, _YEAR_DAYS = 5, 366
-_DAYLIGHT_RULES = ",M3.2.0,M11.1.0"  # what the C library takes when TZ names a daylight saving time and no rules
+_DAYLIGHT_RULES = ",M3.2.0,M11.1.0"  # the C library's default if TZ names a daylight saving time without rules
 _POSIX = lazy_pattern(
     r"^(?:<[A-Za-z0-9+-]{3,}>|[A-Za-z]{3,})[+-]?\d{1,2}(?::\d{2}){0,2}(?P<daylight><?[A-Za-z][^,]*)?(?P<rules>,.+)?$"
 )
 
 
 class Zone(msgspec.Struct, frozen=True):
-    """A time zone. `name`: for people. `data`: a TZif file's content; empty: UTC."""
+    """A time zone."""
 
-    name: str = "UTC"
-    data: bytes = b""
+    name: str = "UTC"  # for display
+    data: bytes = b""  # the contents of a TZif file; empty for UTC
 
     def offset(self, moment: int) -> int:
-        """Seconds by which local time is ahead of UTC at `moment` (wall seconds)."""
+        """Return how many seconds local time is ahead of UTC at `moment` (wall-clock seconds)."""
         return _offset(self.data, moment) if self.data else 0
 
     def moment(self, local: int) -> int:
-        """The moment at which a clock on the wall first shows `local` (seconds since 1970 as that clock counts them), or first shows more,
-        where the clock jumps over it."""
+        """Convert `local`, which is seconds since 1970 in local time, to a moment.
+
+        If that local time occurs twice, return the first occurrence. If the clock skips it, return the moment of the
+        jump.
+        """
         if not self.data:
             return local
         early, late = local - self.offset(local - DAY), local - self.offset(local + DAY)
@@ -53,7 +57,9 @@ class Zone(msgspec.Struct, frozen=True):
         return self.first_other(min(early, late), max(early, late))
 
     def first_other(self, start: int, end: int) -> int:
-        """The first moment after `start` with another offset than there, `end` if there is none. One change at most lies between."""
+        """Return the first moment after `start` with a different offset, or `end` if there is none. The range may
+        contain at most one change.
+        """
         offset = self.offset(start)
         if self.offset(end) == offset:
             return end
@@ -66,7 +72,7 @@ class Zone(msgspec.Struct, frozen=True):
         return end
 
     def offsets(self, now: int) -> tuple[int, ...]:
-        """The offsets of the coming year. Zones in which they are equal are one zone for all that matters."""
+        """Return samples of the offset over the coming year. Zones with equal samples are treated as the same zone."""
         return tuple(self.offset(now - now % DAY + day * DAY) for day in range(0, _YEAR_DAYS, _SAMPLE_DAYS))
 
 
@@ -74,11 +80,14 @@ UTC = Zone()
 
 
 class LocalTime(int):
-    """Wall seconds with the zone of the machine that tells them. What reads dates takes the zone from here, so both always come from
-    one hand; a plain number is UTC. `clock`: the zone in which this moment itself is told, where somebody has written it in another."""
+    """Wall-clock seconds together with the time zone of the machine that supplied them.
+
+    Code that reads dates takes the zone from here, so that time and zone always have the same source. A plain number
+    means UTC.
+    """
 
     zone: Zone
-    clock: Zone
+    clock: Zone  # the zone of this moment itself, which differs if a user wrote it with another zone
 
     def __new__(cls, seconds: float, zone: Zone = UTC, clock: Zone | None = None) -> LocalTime:
         made = super().__new__(cls, seconds)
@@ -91,18 +100,20 @@ def zone_of(now: int | None) -> Zone:
 
 
 def fixed(offset: int) -> Zone:
-    """The zone that is always `offset` seconds ahead of UTC."""
+    """Return the zone that is always `offset` seconds ahead of UTC."""
     if offset == 0:
         return UTC
     hours, rest = divmod(abs(offset), 3600)
-    sign = "-" if offset > 0 else "+"  # POSIX counts to the west
+    sign = "-" if offset > 0 else "+"  # POSIX offsets are positive to the west
     name = f"{'+' if offset > 0 else '-'}{hours:02}{rest // 60:02}"
     return Zone(name, _footer_only(f"<{name}>{sign}{hours}:{rest // 60:02}:{rest % 60:02}"))
 
 
 def find_zone(variable: str | None, read: Callable[[str], bytes]) -> Zone:
-    """The zone that a process has by its environment's TZ (None: not set). `read` gives a file's content or raises OSError. As in
-    the C library, what cannot be understood is UTC."""
+    """Return the zone that the environment variable TZ selects. `variable` is its value, or None if it is unset.
+
+    `read` returns the contents of a file or raises OSError. As in the C library, an invalid value means UTC.
+    """
     text = LOCAL_FILE if variable is None else variable.removeprefix(":")
     if not text:
         return UTC
@@ -122,7 +133,7 @@ def find_zone(variable: str | None, read: Callable[[str], bytes]) -> Zone:
 
 
 def _footer_only(rule: str) -> bytes:
-    """A TZif file without any recorded change: the rule in its footer is all there is."""
+    """Return a TZif file that has no transitions, only the rule in its footer."""
     header = b"TZif2" + bytes(15)
     counts = b"".join(count.to_bytes(4, "big") for count in (0, 0, 0, 0, 1, 4))  # one type, and its name of four bytes
     block = header + counts + bytes(6) + b"UTC\0"
@@ -142,6 +153,6 @@ def _offset(data: bytes, moment: int) -> int:
 
     try:
         offset = datetime.datetime.fromtimestamp(moment, _rules(data)).utcoffset()
-    except (OverflowError, ValueError):  # a year that no calendar here has
+    except (OverflowError, ValueError):  # the year is out of range
         return 0
     return 0 if offset is None else round(offset.total_seconds())

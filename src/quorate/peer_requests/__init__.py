@@ -1,6 +1,10 @@
-"""The courier of a node: what has to get to other nodes and is no business of the log (secrets, material for reports).
+"""The peer RPC service ("courier" in socket and log names). It carries data between nodes that does not belong in the
+replicated log.
 
-A process of its own beside the manager: reading logs must not hold up a decision. Its messages travel in the cluster's own
-channel as those of the group `quorate.courier` (`quorate.group`), authenticated and encrypted as all of them, and never by
-ssh. `service` is the process, which decides who is asked and when an answer is complete. `work` does what is asked.
+Examples are secrets and material for reports. It runs in a separate process next to the manager, so that reading log
+files cannot delay a cluster decision. Its messages use the cluster's own channel, in the group `quorate.courier` (see
+`quorate.group`), and are authenticated and encrypted like all others. It never uses ssh.
+
+`service` is the process, which decides which nodes are asked and when an answer is complete. `work` executes the
+requests.
 """

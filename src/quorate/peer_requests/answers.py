@@ -1,7 +1,8 @@
-"""Takes tokens from the receiver of answers to the manager. The receiver faces a network, and has no rights of its own.
+"""Forwards operators' answers to alerts, as signed tokens, from the network-facing receiver process to the manager.
 
-Decided here: nothing. Only a token passes, whatever else the receiver sends with it, and the manager does what the cluster has signed. One
-question and one answer for a connection, as frames (`frames`).
+The receiver has no privileges of its own. This module decides nothing: it forwards only the token, whatever else the
+receiver sends, and the manager does what the cluster has signed. Each connection carries one request and one reply, as
+frames (`frames`).
 """
 
 from __future__ import annotations
@@ -28,15 +29,16 @@ QUESTION_SECONDS = 5.0
 
 
 class AnswerSocket:
-    """The socket on which the courier takes answers to alerts from their receiver, and passes them to the manager. `manager`: the manager's
-    socket."""
+    """The socket on which the peer RPC service accepts answers from the receiver. `manager` is the path of the
+    manager's socket.
+    """
 
     def __init__(self, manager: Path) -> None:
         self._manager = manager
         self._open = 0
 
     async def open(self, run: Path) -> asyncio.Server:
-        """Listen in the run directory, for the receiver's user alone, and root."""
+        """Listen in the run directory. Only the receiver's user and root can connect."""
         path = run / SOCKET
         listener = listen(path, 0o600, backlog=CONNECTIONS_MAX)
         if os.geteuid() == 0:
@@ -57,7 +59,7 @@ class AnswerSocket:
                         writer.write(frames.frame(await manager_client.pass_on(self._manager, bare, REPLY_BYTES_MAX)))
                         await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
-            pass  # the receiver tells who asks that nobody answers
+            pass  # The receiver tells its client that there was no reply.
         finally:
             self._open -= 1
             with contextlib.suppress(OSError):

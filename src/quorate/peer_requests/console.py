@@ -1,8 +1,10 @@
-"""What the consoles need: a certificate that renews itself, and the book by which `visitors` judges who may enter.
+"""Maintains the files that the console needs: a TLS certificate that is renewed automatically, and the credential
+registry (`Book`).
 
-The console has no rights of root. It reads the certificate in `RUN_DIR/console`, a directory of root and the console's group. The book lies
-there, too, but only root reads it; the key of the cluster's authority stays with the secrets. The node's own certificate outlives a boot,
-so that browsers know it again.
+The console has no root privileges. It reads the certificate from `RUN_DIR/console`, a directory that belongs to root
+and the console's group. The registry, with which the `visitors` package authenticates users, is there too but is
+readable only by root. The key of the cluster's certificate authority stays in the secret store. The node's certificate
+survives a reboot, so that browsers recognize it.
 """
 
 from __future__ import annotations
@@ -35,14 +37,14 @@ from quorate.model.state.console import (
     book_of,
 )
 
-KEPT = "console.pem"  # in STATE_DIR
-AUTHORITY_DAYS, AUTHORITY_LEFT_DAYS = 3650, 400
-DAYS, LEFT_DAYS = 397, 30  # some browsers take no more
+KEPT = "console.pem"  # In STATE_DIR.
+AUTHORITY_DAYS, AUTHORITY_LEFT_DAYS = 3650, 400  # The validity, and how long before expiry it is renewed.
+DAYS, LEFT_DAYS = 397, 30  # The same for a node's certificate. Some browsers accept no longer validity.
 _SEPARATOR = "-----BEGIN PRIVATE KEY-----"
 
 
 class ConsoleFiles:
-    """Keeps the files that the console's process reads up to date. Called in threads, one at a time."""
+    """Keeps the console's files up to date. Its methods are called in threads, one at a time."""
 
     def __init__(self, chosen: Settings, where: Places, store: SecretStore) -> None:
         self._chosen = chosen
@@ -50,8 +52,12 @@ class ConsoleFiles:
         self._store = store
 
     def refresh(self) -> bool:
-        """Write what has changed. False: the cluster has no keys for its consoles yet. Raises OSError, and TlsError for the administrator's
-        own certificate, when all else is written."""
+        """Write the files that have changed. Return False if the cluster has no console keys yet, or they are due for
+        renewal.
+
+        Raises OSError. Raises TlsError if the administrator's own certificate is unusable, after everything else has
+        been written.
+        """
         secrets = [secret for resource in (KEYS, TOKENS, CLOSED) for secret in self._store.of(resource)]
         authority = _pair(next((secret.value or "" for secret in secrets if secret.parameter == AUTHORITY), ""))
         url = "" if self._chosen.console.is_plain else address_of(self._chosen, names_of(self._chosen)[0])
@@ -64,7 +70,8 @@ class ConsoleFiles:
             return False
         directories.make(self._where.console, 0o700)
         table = self._chosen.console
-        self._put(BOOK, msgspec.json.encode(book).decode(), 0o600)  # with it the console could make links of alerts
+        # Root only: with it, the console could forge the signed links of alerts.
+        self._put(BOOK, msgspec.json.encode(book).decode(), 0o600)
         if table.certificate:
             (self._where.console / AUTHORITY_FILE).unlink(missing_ok=True)
             tls.server_context(table.certificate, table.certificate_key)
@@ -75,7 +82,9 @@ class ConsoleFiles:
         return True
 
     def make_keys(self) -> tuple[Secret, ...]:
-        """The cluster's first, or those that follow them; kept here, and to be offered to all. Raises SecretError."""
+        """Create or renew the cluster's console keys, store them here, and return them to be offered to all nodes.
+        Raises SecretError.
+        """
         made = make(f"{self._chosen.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), signs_others=True)
         values = {AUTHORITY: made.certificate + made.key, SESSIONS: os.urandom(32).hex()}
         now = time.time_ns()
@@ -84,6 +93,7 @@ class ConsoleFiles:
         )
 
     def _own(self, authority: KeyPair) -> str:
+        """Return this node's certificate and key as PEM, issuing a new pair if necessary."""
         path = self._where.state / KEPT
         kept = _pair(path.read_text()) if path.exists() else None
         names = names_of(self._chosen)
@@ -95,7 +105,9 @@ class ConsoleFiles:
         return kept.certificate + kept.key
 
     def _put(self, name: str, text: str, mode: int = 0o640) -> None:
-        """The group is the directory's, which the console gives to itself when it starts."""
+        """Write a file unless it is already correct. It gets the directory's group, which the console sets to its own
+        when it starts.
+        """
         path = self._where.console / name
         group = self._where.console.stat().st_gid
         facts = path.stat() if path.exists() else None

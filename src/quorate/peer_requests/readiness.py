@@ -1,4 +1,7 @@
-"""Answers "could this node start these services?": puts together what the agents would be given, and has a program of its own look."""
+"""Checks whether this node could start certain services, for `quorate drill` (a failover rehearsal).
+
+It assembles the parameters and environment that the agents would get, and runs the checks in a separate program.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,7 @@ def could_start(asked: CouldStart, settings: Settings, store: SecretStore) -> Re
         for rsc in primitives(top):
             is_here = any(node.name == settings.node for node in rsc.running_on)
             if rsc.history_id in asked.services and not rsc.removed and (is_here or rsc.history_id not in wanted):
-                wanted[rsc.history_id] = rsc  # of a clone the instance that is here
+                wanted[rsc.history_id] = rsc  # For a clone, prefer the instance on this node.
     run = Path(settings.run_dir)
     variables = {"QUORATE_CONFIG": settings.source, "QUORATE_RUN": settings.run_dir}
     for_agents = AgentSettings(run_directory=run, variables=variables, secrets=Path(settings.state_dir) / "secrets")
@@ -75,7 +78,7 @@ def _candidate(
     given, no_secret = parameters(ws, rsc, node), ""
     try:
         given = with_secrets(store, rsc.history_id, given)
-    except SecretError as error:  # then it could not start here
+    except SecretError as error:  # The service could not start here either.
         no_secret = str(error)
     try:
         program = (
@@ -115,7 +118,7 @@ def _candidate(
 
 
 def _meta(rsc: Resource) -> dict[str, str]:
-    """The meta attributes that a primitive gets from its clone, without which some agents refuse."""
+    """Return the meta attributes that a primitive inherits from its clone. Some agents fail without them."""
     clone = rsc.enclosing_clone
     if clone is None or clone.clone is None:
         return {}
@@ -138,11 +141,11 @@ def _defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str]:
         text = metadata({**os.environ, **settings.variables}, f"ocf:{rsc.agent_provider}:{rsc.agent_type}")
         return {each.name: each.default for each in parse_metadata(text.encode()).parameters if each.default}
     except (AgentError, CommandFailed):
-        return {}  # then only what is configured counts
+        return {}  # Then only the configured parameters are checked.
 
 
 def _disks(ws: WorkingSet, name: str) -> dict[str, bool]:
-    """Mount points of the cluster's file systems, and whether they are mounted here."""
+    """Return the mount points of the cluster's file systems, and whether each is mounted on this node."""
     found = {}
     for top in ws.resources:
         for rsc in primitives(top):
@@ -155,8 +158,11 @@ def _disks(ws: WorkingSet, name: str) -> dict[str, bool]:
 
 
 def _marks(settings: Settings, cib: str) -> tuple[str, ...]:
-    """The node's names, and its addresses without those that the configuration of the cluster names: they may move. Names stand there for
-    other reasons, such as which node a fence device is for."""
+    """Return the names and addresses that identify this node.
+
+    Addresses that occur in the CIB are omitted, because they may move. Names are kept even so: they occur there for
+    other reasons, such as the host list of a fence device.
+    """
     host = socket.gethostname()
     names = [settings.node, host, host.partition(".")[0], socket.getfqdn() if "." in host else ""]
     addresses = []
@@ -169,7 +175,9 @@ def _marks(settings: Settings, cib: str) -> tuple[str, ...]:
 
 
 def _looked(look: Look) -> Readiness:
-    last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []  # of those that wait for the disk
+    """Run the checking program and return its result. Raises CommandFailed."""
+    # The lowest best-effort I/O priority.
+    last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
     argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
         result = programs.run(

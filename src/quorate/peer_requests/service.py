@@ -1,7 +1,10 @@
-"""The courier's process: a member of the group, a local socket for root, threads for the work, and the door of the console (`visitors`).
+"""The process of the peer RPC service (the "courier").
 
-It joins again when the membership ended (the manager or the engine was restarted). When nodes come together, one of each
-side offers what secrets it has, so that a node that was away has them before it needs them.
+It is a member of a cluster-wide group, accepts requests from root on a local socket, executes other nodes' requests in
+threads, and authenticates the console's users (`visitors`).
+
+It rejoins the group when its membership ends because the manager or the engine was restarted. When partitions merge,
+one node of each offers the secrets that it has, so that a node that was offline gets them before it needs them.
 """
 
 from __future__ import annotations
@@ -33,9 +36,9 @@ from quorate.model.sentences import say
 
 from .work import Worker
 
-# Who is asked, and when an answer is complete: the courier's book, without sockets and files.
-# Each errand waits for a piece that is the last from each node that it names; a node that leaves the group, or was never in it, has a
-# problem instead. Bounded: errands at once, bytes of one answer.
+# The bookkeeping of requests in flight, without any I/O. A request waits for the last piece of the answer from each
+# node that it addresses. A node that leaves the group, or was never in it, gets an error as its answer. Both the number
+# of requests and the size of an answer are limited.
 
 
 ERRANDS_MAX = 16
@@ -48,8 +51,9 @@ class _Open(msgspec.Struct):
 
 
 class OpenPeerRequests:
-    """The requests that are open on this node, and the answers that have come for them. `nodes`: all of the cluster, as the settings name
-    them."""
+    """This node's requests in flight, and the answers that have arrived. `nodes` are all cluster nodes, as named in the
+    settings.
+    """
 
     def __init__(self, nodes: tuple[str, ...]) -> None:
         self._nodes = nodes
@@ -57,7 +61,9 @@ class OpenPeerRequests:
         self.members: tuple[str, ...] = ()
 
     def begin(self, key: str, nodes: tuple[str, ...] | None) -> tuple[str, ...]:
-        """The members to ask. Raises ValueError when there is too much to do, or no such node."""
+        """Register a request and return the group members to ask. Raises ValueError if too many are in flight, or a
+        node does not exist.
+        """
         if len(self._open) >= ERRANDS_MAX:
             raise ValueError(f"{ERRANDS_MAX} errands are under way; try again")
         wanted = tuple(dict.fromkeys(nodes)) if nodes is not None else tuple(sorted({*self._nodes, *self.members}))
@@ -98,7 +104,7 @@ class OpenPeerRequests:
         return not self._open[key].waiting
 
     def close(self, key: str) -> dict[str, courier.NodeAnswer]:
-        """The answers by node, sorted; whoever has not answered has a problem."""
+        """Finish a request and return its answers, sorted by node. A node that has not answered gets an error."""
         book = self._open.pop(key)
         late = {name: courier.refusal(say("errands.late")) for name in book.waiting}
         return dict(sorted({**book.answers, **late}.items()))
@@ -115,17 +121,19 @@ def pieces_of(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]
 
 
 REJOIN_SECONDS = 1.0
-_JOINING_SECONDS = 5.0  # for so long an errand waits for the group
-OFFER_SECRETS = 16  # in one message: they are at most 16 KiB each, most are short
+_JOINING_SECONDS = 5.0  # How long a request waits for this node to join the group.
+OFFER_SECRETS = 16  # Secrets per message. Each is at most 16 KiB, and most are short.
 _ERRAND_BYTES_MAX = 4 * 1024 * 1024
-_ERRAND_SECONDS = 30.0  # to be told it
-LOOK_SECONDS = 5.0  # whether a certificate has to be renewed
-OFFERS_SECONDS = 3.0  # until the secrets of others have come
+_ERRAND_SECONDS = 30.0  # How long a local client may take to send its request.
+LOOK_SECONDS = 5.0  # How often to check whether a certificate must be renewed.
+OFFERS_SECONDS = 3.0  # How long it takes for other nodes' secrets to arrive.
 _PROGRAMS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
 _TIMEOUT_MS_MAX = 600_000
 
 
 class Courier:
+    """Sends local clients' requests to other nodes, answers the requests of other nodes, and replicates secrets."""
+
     def __init__(self, config: Path, chosen: settings.Settings, where: places.Places, log: Log) -> None:
         self._config = config
         self._where = where
@@ -141,7 +149,7 @@ class Courier:
         self._settings = chosen
         self._secrets_news = asyncio.Event()
         self._viewed_at = 0.0
-        self._answer_server: asyncio.Server | None = None  # for the receiver of answers
+        self._answer_server: asyncio.Server | None = None  # For the process that receives answers to alerts.
         self._doors: list[asyncio.Server] = []
 
     async def run(self) -> None:
@@ -149,7 +157,7 @@ class Courier:
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
         path = self._where.courier_socket
         path.unlink(missing_ok=True)
-        former = os.umask(0o177)  # root's alone, from the first moment
+        former = os.umask(0o177)  # The socket is accessible only to root from the moment it exists.
         try:
             server = await asyncio.start_unix_server(self._serve, path)
         finally:
@@ -168,7 +176,8 @@ class Courier:
                         async for event in self._group:
                             await self._take(event)
                 except group.Ended:
-                    pass  # the manager or the engine is being restarted; who waits is told that we went away
+                    # The manager or the engine is restarting. Pending requests fail as if the nodes had left.
+                    pass
                 self._group = None
                 self._open_requests.view(())
                 async with self._news:
@@ -186,7 +195,7 @@ class Courier:
             try:
                 parcel = courier.decode_parcel(event.payload)
             except msgspec.MsgspecError:
-                return  # of another version; whoever asked sees that nobody answers
+                return  # It is from another release. The requester will see no answer.
             match parcel:
                 case courier.Ask() if self._group.node in parcel.nodes:
                     self._begin(self._answer(parcel))
@@ -205,7 +214,7 @@ class Courier:
         task.add_done_callback(self._tasks.discard)
 
     async def _send(self, parcel: courier.Parcel) -> None:
-        """Send a parcel to the group. Raises GroupError where it cannot be said whether it arrived."""
+        """Send a message to the group. Raises GroupError if it is unknown whether the message arrived."""
         if self._group is None:
             raise group.Ended("this node is not in the cluster")
         await self._group.send(courier.encode(parcel))
@@ -214,13 +223,13 @@ class Courier:
         async with self._hands:
             answer = await asyncio.to_thread(self._worker.do, ask.work)
             self._secrets_news.set()
-            with contextlib.suppress(group.GroupError):  # who asked sees that this node went away
+            with contextlib.suppress(group.GroupError):  # The requester sees that this node has left.
                 for piece in pieces_of(ask.id, answer):
                     await self._send(piece)
 
     async def _offer(self) -> None:
         known = await asyncio.to_thread(self._worker.store.all)
-        with contextlib.suppress(group.GroupError):  # the next view brings the next offer
+        with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
             for at in range(0, len(known), OFFER_SECRETS):
                 for parcel in _fitting(known[at : at + OFFER_SECRETS]):
                     await self._send(parcel)
@@ -233,7 +242,7 @@ class Courier:
         self._secrets_news.set()
 
     async def _receive_visitors(self) -> None:
-        """Open the sockets on which the console's visitors are checked. The console judges nobody itself."""
+        """Open the sockets on which the console's users are authenticated. The console authenticates nobody itself."""
         from .visitors.console_socket import ConsoleSocket
         from .visitors.judge import Authenticator
         from .visitors.login_socket import LoginSocket
@@ -243,7 +252,8 @@ class Courier:
 
         judge = Authenticator(self._where, is_plain=self._settings.console.is_plain, complain=complain)
         directories.make(self._where.console, 0o700)
-        visited = listen(self._where.console_socket, 0o666, backlog=16)  # the directory keeps others out
+        # The directory's permissions keep other users out.
+        visited = listen(self._where.console_socket, 0o666, backlog=16)
         asked = listen_for_group(self._where.door_socket, backlog=128)
         console, login = (
             ConsoleSocket(judge, self._where.manager_socket, complain),
@@ -255,10 +265,10 @@ class Courier:
         ]
 
     async def _keep_console(self) -> None:
-        """Keep the console's files up to date with the secrets and the time."""
+        """Keep the console's files up to date as secrets change and certificates age."""
         from quorate.host.arbiters.tls import TlsError
 
-        from .console import ConsoleFiles  # certificates need a large library
+        from .console import ConsoleFiles  # Imported late, because certificates need a large library.
 
         files = ConsoleFiles(self._settings, self._where, self._worker.store)
         askers = LateGroup(self._where.door_socket, await asyncio.to_thread(group_id, GROUP))
@@ -269,7 +279,7 @@ class Courier:
             try:
                 if not await asyncio.to_thread(files.refresh) and self._makes_keys():
                     keys = await asyncio.to_thread(files.make_keys)
-                    with contextlib.suppress(group.GroupError):  # the next view brings the next offer
+                    with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
                         await self._send(courier.Offer(secrets=keys))
                     continue
                 told = ""
@@ -281,7 +291,11 @@ class Courier:
                 await asyncio.wait_for(self._secrets_news.wait(), LOOK_SECONDS)
 
     def _makes_keys(self) -> bool:
-        """One node does it once all have had the time to say what there is; another one where that node has no console."""
+        """Return whether this node should create the console keys.
+
+        The member with the lowest name does so once all nodes have had time to offer existing keys. The others wait
+        longer, in case that node has no console.
+        """
         if self._group is None or not self._open_requests.members:
             return False
         waited = asyncio.get_running_loop().time() - self._viewed_at
@@ -299,13 +313,15 @@ class Courier:
                 writer.write(frames.frame(data))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
-            pass  # it went away, is too slow, or of another version; it sees the end of the connection
+            # The client disconnected, is too slow, or is of another release. It sees the connection close.
+            pass
         finally:
             self._programs -= 1
             writer.close()
 
     async def _ask_nodes(self, errand: PeerRequest) -> PeerAnswers:
-        with contextlib.suppress(TimeoutError):  # the engine may just have cut us off: we are back in a moment
+        # The engine may have just disconnected this process, which rejoins in a moment.
+        with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_JOINING_SECONDS), self._news:
                 await self._news.wait_for(lambda: self._group is not None)
         mine = self._group
@@ -325,20 +341,20 @@ class Courier:
             async with asyncio.timeout(min(errand.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._news:
                 await self._news.wait_for(lambda: self._open_requests.is_complete(key))
         except TimeoutError:
-            pass  # who has not answered stands in the answers
+            pass  # The result has an error for each node that did not answer.
         except group.GroupError as error:
             problem = str(error)
         return PeerAnswers(node=mine.node, problem=problem, answers=self._open_requests.close(key))
 
 
 async def _told(reader: asyncio.StreamReader) -> PeerRequest:
-    """Read one request from a local program. Raises TimeoutError for one that is half sent."""
+    """Read one request from a local client. Raises TimeoutError if it does not arrive completely in time."""
     async with asyncio.timeout(_ERRAND_SECONDS):
         return courier.decode_errand(await frames.read(reader, _ERRAND_BYTES_MAX))
 
 
 def _fitting(secrets_: list[Secret]) -> list[courier.Offer]:
-    """Pack secrets into offers: together when they fit into one message, else each for itself."""
+    """Pack secrets into one offer if they fit into one message, and otherwise into one offer each."""
     together = courier.Offer(secrets=tuple(secrets_))
     if len(courier.encode(together)) <= courier.PIECE_BYTES:
         return [together]
@@ -346,7 +362,7 @@ def _fitting(secrets_: list[Secret]) -> list[courier.Offer]:
 
 
 def run(chosen: settings.Settings, config: Path) -> int:
-    """The supervisor's child. Ends with its parent."""
+    """Run the service in a child of the supervisor. It exits when its parent does."""
     where = places.places(chosen)
     service = Courier(config, chosen, where, Log(chosen.node, "courier", chosen.log_file))
     asyncio.run(service.run())

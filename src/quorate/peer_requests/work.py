@@ -1,4 +1,6 @@
-"""What a node does when its courier is asked. Each returns what is to be answered; problems are one sentence."""
+"""Executes the requests that reach this node through the peer RPC service. An error is returned as a one-sentence
+problem.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,7 @@ from quorate.tools.report import material
 
 
 class Worker:
-    """Does the work that other nodes ask of this one. Called in threads; `store` is this node's."""
+    """Executes the requests of other nodes. Its methods are called in threads. `store` is this node's secret store."""
 
     def __init__(self, config: Path, store: SecretStore) -> None:
         self._config = config
@@ -67,7 +69,7 @@ class Worker:
             case Follow():
                 return bring_in_line(self._config, work.agreed)
             case CouldStart():
-                from .readiness import could_start  # it needs the scheduler
+                from .readiness import could_start  # Imported late, because it loads the scheduler.
 
                 return could_start(work, read_settings(self._config), self.store)
             case KeepDrills():
@@ -77,7 +79,11 @@ class Worker:
                 return take_fork(Path(read_settings(self._config).state_dir), work)
 
     def _fitness(self, agreed: Agreed) -> Fitness:
-        """A node writes its file some moments after the cluster has agreed: until then the file is behind, and nobody has edited it."""
+        """Check this node against the agreed settings.
+
+        A node writes its settings file shortly after the cluster has agreed. Until then the file is merely out of date,
+        not edited by hand.
+        """
         found = fitness(self._config, agreed)
         try:
             is_behind = found.file is not None and is_written(read_settings(self._config))

@@ -1,1 +1,3 @@
-"""The same core in virtual time, with faults drawn from a seed and invariants checked from ground truth."""
+"""The deterministic simulator. It runs the real core in virtual time, injects faults drawn from a seed, and checks
+invariants against ground truth.
+"""

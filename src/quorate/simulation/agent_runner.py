@@ -1,7 +1,7 @@
 """Runs the resource agents of one simulated node, and starts and stops the services on its machine.
 
-A start or a promotion is true from its beginning, a stop or a demotion at its end. An action that is killed has done its work or not, by
-chance.
+For the checkers, a start or a promotion takes effect when it begins, and a stop or a demotion when it ends. Whether an
+action that is killed has done its work is decided at random.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 
 
 class AgentNode(Protocol):
-    """What agents need of their node."""
+    """What the agents need from their node."""
 
     machine: SimulatedMachine
     manager_process: SimulatedProcess
@@ -46,7 +46,7 @@ class AgentNode(Protocol):
 
 
 class AgentSurroundings(Protocol):
-    """What agents need of the cluster."""
+    """What the agents need from the cluster."""
 
     world: World
     agents: SimulatedAgents
@@ -60,7 +60,7 @@ class AgentSurroundings(Protocol):
 
 
 class SimulatedRunner:
-    """The agents of one node. Their results and times come from `SimulatedAgents`."""
+    """The agents of one node. Their results and durations come from `SimulatedAgents`."""
 
     def __init__(self, node: AgentNode, around: AgentSurroundings) -> None:
         self._node, self._around = node, around
@@ -86,7 +86,7 @@ class SimulatedRunner:
         around.world.after(min(outcome.ns, timeout), lambda: self._ends(effect, running, boot, outcome))
 
     def end_orphans(self) -> None:
-        """Kills the actions that an earlier manager has left."""
+        """Kill the actions that an earlier manager process has left running."""
         for running in list(self._machine.agents.values()):
             self._cut_short(running)
 
@@ -118,7 +118,7 @@ class SimulatedRunner:
         self._tell_end(running, rc, timed_out)
 
     def _tell_end(self, running: RunningAction, rc: int, timed_out: bool) -> None:
-        """Tells the end of an action to the manager that has begun it, if that one still runs."""
+        """Report the end of an action to the manager process that started it, if that process is still running."""
         if self._node.manager_process.run == running.manager_run:
             self._node.learns(self._describe_end(running, rc, timed_out))
 
@@ -129,7 +129,7 @@ class SimulatedRunner:
         )
 
     def _has_done(self, effect: fx.RunAgent) -> None:
-        """Makes true what a successful action has done."""
+        """Apply the effect of a successful action to the machine."""
         lives, resource = self._machine.services, effect.resource
         life = lives.get(resource)
         match effect.operation:
@@ -164,7 +164,7 @@ class SimulatedRunner:
             self._node.give_score(effect, PROMOTED_SCORE if life.is_promoted else REPLICA_SCORE)
 
     def _cut_short(self, running: RunningAction) -> None:
-        """Kills an action in its midst. Chance decides whether it has done its work."""
+        """Kill an action midway. Whether it has done its work is decided at random."""
         self._machine.agents.pop(running.key, None)
         life = self._machine.services.get(running.resource)
         if life is None or not self._around.chance(0.5):
@@ -182,5 +182,5 @@ class SimulatedRunner:
             self._node.learns_later(MILLISECOND, ev.AgentExited(key=key, rc=1, killed=True))
 
     def _write(self, name: str, how: str) -> None:
-        """Sets an attribute as `attrd_updater` does, also if it has this value already."""
+        """Set an attribute as `attrd_updater` does, even if it already has this value."""
         self._node.set_attribute("written", name, "yes" if how == "same" else str(self._node.wall))

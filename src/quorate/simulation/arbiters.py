@@ -1,11 +1,14 @@
-"""Models of arbiters, with their faults.
+"""Models of arbiters (external tie-breakers that decide which partition may continue), with their faults.
 
-Each location of an arbiter has a model of its own, so the old and the new one of a moved arbiter can vote for different partitions.
-A voting arbiter is a durable record (holder, token, epoch, lineage, end of the lease by a clock of its own that may run 1 %
-fast or slow): the lock service, the disk and the witness differ in how they are reached, not in what they promise. A
-vetoing arbiter tells each node a word of its own, a lie if so it is told. A question takes its way there and back; a slow
-arbiter carries out what nobody waits for any more, and a restarted one grants nothing until every lease that may be out
-has run out.
+Each location of an arbiter has its own model, so the old and the new location of a moved arbiter can vote for different
+partitions.
+
+A voting arbiter is a durable record: holder, token, epoch, lineage, and the end of the lease by its own clock, which
+may run 1 % fast or slow. The lock service, the disk and the witness differ in how they are reached, not in what they
+guarantee. A vetoing arbiter gives each node a separate verdict, which a fault can make wrong.
+
+Requests and replies take time. A slow arbiter still executes a request after the sender has timed out. A restarted one
+grants nothing until every lease that may be outstanding has expired.
 """
 
 from __future__ import annotations
@@ -23,23 +26,24 @@ Answered = Callable[[ArbiterAnswer], None]
 
 
 class ArbiterModel(msgspec.Struct):
-    """One arbiter outside the cluster. `rate`: ppm by which its clock is fast. `cut`: nodes that do not reach it. `says`:
-    what a vetoing one tells a node, if it is not CLEAR."""
+    """One arbiter outside the cluster."""
 
     arbiter: Arbiter
-    rate: int = 0
+    rate: int = 0  # How fast its clock runs, in ppm.
     is_down: bool = False
     slow_ns: int = 0
-    cut: set[str] = msgspec.field(default_factory=set)  # membership only
+    # The nodes that cannot reach it. Never iterated, so its order does not matter.
+    cut: set[str] = msgspec.field(default_factory=set)
+    # For a vetoing arbiter, the verdict for each node that does not get CLEAR.
     says: dict[str, Verdict] = msgspec.field(default_factory=dict)
     holder: str = ""
     token: int = 0
     epoch: int = 0
     lineage: int = 0
-    until: int = 0  # by its own clock
-    closed_until: int = 0  # after a restart, by its own clock
-    longest_ms: int = 0  # of the leases that it has granted
-    last_token: int = 0  # the highest that it has given, also for the locks of other clusters
+    until: int = 0  # The end of the lease, by its own clock.
+    closed_until: int = 0  # After a restart it grants nothing until then, by its own clock.
+    longest_ms: int = 0  # The longest lease that it has granted.
+    last_token: int = 0  # The highest token that it has issued, including for the locks of other clusters.
 
     def clock(self, now: int) -> int:
         return now + now * self.rate // 1_000_000
@@ -58,7 +62,7 @@ class ArbiterModel(msgspec.Struct):
         self.says.clear()
 
     def answer(self, question: Question, node: str, now: int) -> ArbiterAnswer:
-        """What it says to a question that has reached it."""
+        """Execute a request that has reached the arbiter, and return the answer."""
 
         def told(verdict: Verdict) -> ArbiterAnswer:
             return ArbiterAnswer(
@@ -99,26 +103,27 @@ class ArbiterModel(msgspec.Struct):
 
 
 class Arbiters:
-    """The arbiters outside a cluster: how a question gets there, and the answer back."""
+    """The arbiters outside a cluster, and the simulated transport of requests and answers."""
 
     def __init__(self, world: World, arbiters: tuple[Arbiter, ...], granted: Callable[[Arbiter, str], None]) -> None:
         self._world = world
         self._luck = world.stream("arbiters")
         self._granted = granted
-        self.models: dict[str, ArbiterModel] = {}  # by name; a later location of an arbiter has a number after the name
-        self.shares_tokens = False  # other clusters take tokens from the same counter, so the tokens jump
+        # By name. A later location of an arbiter has a number appended to the name.
+        self.models: dict[str, ArbiterModel] = {}
+        self.shares_tokens = False  # Other clusters draw tokens from the same counter, so the tokens jump.
         self.grants = 0
-        self.words: set[str] = set()  # nodes about whose takeover a person has decided; membership only
+        self.words: set[str] = set()  # The nodes whose failover an operator has decided on. Never iterated.
         self.build(arbiters)
 
     def build(self, arbiters: Iterable[Arbiter]) -> None:
-        """Those of them that there are not yet."""
+        """Add models for the arbiters that have none yet."""
         for arbiter in arbiters:
             if arbiter.name not in self.models:
                 self.add(arbiter)
 
     def add(self, arbiter: Arbiter) -> None:
-        """Adds the model of an arbiter. One that only postpones a takeover has none."""
+        """Add the model of an arbiter. An arbiter that only delays a failover needs none."""
         if arbiter.nature is not Nature.POSTPONE:
             self.models[arbiter.name] = ArbiterModel(arbiter=arbiter, rate=self._luck.choice((-10_000, 0, 10_000)))
 
@@ -131,7 +136,9 @@ class Arbiters:
             model.heal()
 
     def model_of(self, arbiter: Arbiter) -> ArbiterModel:
-        """Return the model at the arbiter's location. A location that nobody has asked before has an empty record."""
+        """Return the model at the arbiter's location. A location that was never asked before starts with an empty
+        record.
+        """
         name = arbiter.name.removesuffix(COMING)
         for model in (self.models.get(name), *self.models.values()):
             if model is not None and model.arbiter.is_one_with(arbiter):

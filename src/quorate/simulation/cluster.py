@@ -1,7 +1,8 @@
-"""The simulated cluster: nodes, links, arbiters, fence devices and agents, made from any settings and any CIB.
+"""The simulated cluster: nodes, links, arbiters, fence devices and agents, built from any settings and any CIB.
 
-Every campaign with whole nodes uses it, and so do `quorate prove` and `quorate what-if`. The cluster knows no fault and no rule. Faults
-(`faults`) act on it, and checkers observe it (`observers`). See docs/decisions/0490-one-simulated-cluster.md.
+Every campaign with complete nodes uses it, and so do `quorate prove` and `quorate what-if`. The cluster itself contains
+no faults and no invariants. Faults (`faults`) act on it, and checkers observe it (`observers`). See
+docs/decisions/0490-one-simulated-cluster.md.
 """
 
 from __future__ import annotations
@@ -36,26 +37,22 @@ from .world import Violation, World
 
 LINKS = ("net0", "net1")
 BOOT_NS = (4 * SECOND, 12 * SECOND)
-POWER_SWITCH = "power"  # the id of the fence device in the CIBs that the simulator makes
-REFUSAL_NS = 300 * MILLISECOND  # a kernel refuses a few packets at once, then one in a second
+POWER_SWITCH = "power"  # The id of the fence device in the CIBs that the simulator generates.
+REFUSAL_NS = 300 * MILLISECOND  # A kernel refuses a few packets in a burst, and then one per second.
 
 
 class FenceDevice(msgspec.Struct):
-    """A power switch that no cut of the network reaches.
+    """A fence device, which stays reachable in every network partition."""
 
-    `fail`, `hang` and `lie` are chances from 0 to 1. A device that lies reports success and does nothing. One that `feigns` always does
-    so, like `fence_sbd` where no SBD reads the disk. `ns` is the least and the most time that it needs.
-    """
-
-    fail: float = 0.0
-    hang: float = 0.0
-    lie: float = 0.0
-    feigns: bool = False
-    ns: tuple[int, int] = (50 * MILLISECOND, 900 * MILLISECOND)
+    fail: float = 0.0  # The probability that it fails.
+    hang: float = 0.0  # The probability that it hangs.
+    lie: float = 0.0  # The probability that it reports success and does nothing.
+    feigns: bool = False  # It always lies, like `fence_sbd` where no SBD daemon reads the disk.
+    ns: tuple[int, int] = (50 * MILLISECOND, 900 * MILLISECOND)  # The minimum and maximum time that it takes.
 
 
 def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
-    """The configuration of each node's manager, from one quorate.toml."""
+    """Return the configuration of each node's manager, from one quorate.toml."""
     return [
         ManagerConfiguration.of(msgspec.structs.replace(settings, node=node.name), "simulated")
         for node in settings.nodes
@@ -63,9 +60,9 @@ def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
 
 
 class SimulatedCluster:
-    """A cluster in virtual time. Its nodes are off until somebody calls their `boot`, and time passes in `world`.
+    """A cluster in virtual time, which passes in `world`. Its nodes are off until their `boot` is called.
 
-    `cib` is on every disk at the beginning; with None the disks are empty. Call `wires_changed` after a change of `network`.
+    `cib` is initially on every disk; with None the disks are empty. Call `wires_changed` after changing `network`.
     """
 
     def __init__(
@@ -86,13 +83,13 @@ class SimulatedCluster:
         self.devices: dict[str, FenceDevice] = {}
         self.outlets: dict[
             str, str
-        ] = {}  # of machines that were renamed since: names on the power switch -> their names
+        ] = {}  # For machines that were renamed: the name on the fence device -> the current name.
         self.trace: Observer = Trace(world)
         self.observers: list[Observer] = []
-        self.broken_parts: set[str] = set()  # optional parts into which a test has injected a fault
+        self.broken_parts: set[str] = set()  # Optional parts into which a test has injected a fault.
         self._serial = 0
         self._asked: dict[int, Callable[[protocol.Answer], None]] = {}
-        self._machines: dict[str, SimulatedMachine] = {}  # also those that were taken out of `nodes`
+        self._machines: dict[str, SimulatedMachine] = {}  # Includes those that were removed from `nodes`.
         self.nodes: dict[str, SimulatedNode] = {}
         self.remotes: dict[str, SimulatedRemote] = {}
         self.calls = RemoteCalls(self)
@@ -103,7 +100,9 @@ class SimulatedCluster:
                 disk.promised = disk.lineage = 1
 
     def add(self, settings: ManagerConfiguration) -> SimulatedNode:
-        """Adds a machine that is off and has an empty disk. Its boot ids differ from those of a former machine of this name."""
+        """Add a machine that is off and has an empty disk. Its boot ids differ from those of any earlier machine with
+        this name.
+        """
         former = self._machines.get(settings.node)
         machine = SimulatedMachine(
             name=settings.node, id=settings.node_id, boot=former.boot if former is not None else 0
@@ -113,7 +112,7 @@ class SimulatedCluster:
         return node
 
     def add_remote(self, name: str) -> SimulatedRemote:
-        """Adds a remote node that is off."""
+        """Add a remote node that is off."""
         node = self.remotes[name] = SimulatedRemote(SimulatedMachine(name=name, id=0), self)
         return node
 
@@ -132,28 +131,30 @@ class SimulatedCluster:
 
     @property
     def places(self) -> dict[str, SimulatedNode]:
-        """All nodes on which a service can run: members and remote nodes."""
+        """All nodes that can run a service: cluster members and remote nodes."""
         return {**self.nodes, **self.remotes}
 
     @classmethod
     def of(cls, world: World, settings: Settings, cib: bytes, engine: MakeEngine = ViewsEngines) -> Self:
-        """The cluster that a quorate.toml describes."""
+        """Return the cluster that a quorate.toml describes."""
         return cls(world, settings_of_nodes(settings), cib, [link.name for link in settings.links], engine)
 
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
         return SimulatedRunner(node, self)
 
     def chance(self, probability: float) -> bool:
+        """Return True with the given probability."""
         return probability > 0 and self._luck.random() < probability
 
     def between(self, low: int, high: int) -> int:
+        """Return a random integer from `low` to `high`, inclusive."""
         return low + int(self._luck.random() * (high - low + 1))
 
     def ask_arbiter(self, node: str, question: Question, answered: Callable[[ArbiterAnswer], None]) -> None:
         self.arbiters.ask(node, question, answered)
 
     def refuse(self, node: str) -> None:
-        """Lets the node's kernel refuse heartbeats, until a process takes them again or the power is gone."""
+        """Make the node's kernel refuse heartbeats, until a process listens for them again or the node loses power."""
         refusing, boot = self.nodes[node], self.nodes[node].machine.boot
 
         def answer() -> None:
@@ -172,11 +173,11 @@ class SimulatedCluster:
         self.world.after(REFUSAL_NS, answer)
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
-        """Runs a fence agent for the node `by`. `done` gets its exit code."""
+        """Run a fence agent on the node `by`, and call `done` with its exit code."""
         device = self.devices.get(effect.device) or self.devices.setdefault(effect.device, FenceDevice())
         action = effect.action
         given = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
-        target = self.outlets.get(given) or as_known(given, self.places)  # a switch does not mind the letters
+        target = self.outlets.get(given) or as_known(given, self.places)  # The device ignores case.
         if action not in ("off", "reboot", "on"):
             is_off = action == "status" and target in self.places and not self.places[target].machine.is_on
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
@@ -201,7 +202,7 @@ class SimulatedCluster:
         self.world.after(self.between(*device.ns), act)
 
     def _switch(self, by: str, node: SimulatedNode, action: str, ordered: int, *, lies: bool) -> None:
-        """Carries out the order of a fence agent: "off", "on" or "reboot"."""
+        """Execute the request of a fence agent: "off", "on" or "reboot"."""
         self.notify(lambda observer: observer.switches(by, node.name))
         if lies:
             node.machine.lied_about = True
@@ -213,27 +214,27 @@ class SimulatedCluster:
             self.world.after(self.between(*BOOT_NS), node.boot)
 
     def listed(self, device: str) -> str:
-        """The nodes that a fence device knows, as its agent prints them."""
+        """Return the nodes that a fence device knows, as its agent prints them."""
         return "\n".join(self.nodes)
 
     def reach(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
         self.calls.perform(node, effect)
 
     def hang_up(self, node: SimulatedNode) -> None:
-        """Ends the connections of a manager that is gone to its remote nodes."""
+        """Close the connections from a manager that has exited to its remote nodes."""
         if node.machine.is_on:
             self.calls.closed_by(node)
         else:
             self.calls.fell_silent(node)
 
     def notify(self, event: Callable[[Observer], None]) -> None:
-        """Tells an event to the trace, and then to each observer."""
+        """Deliver an event to the trace, and then to each observer."""
         event(self.trace)
         for observer in self.observers:
             event(observer)
 
     def observe(self, node: str, effect: fx.Effect) -> None:
-        """Tells the observers of an effect of a manager."""
+        """Notify the observers of an effect of a manager."""
         if isinstance(effect, fx.Report):
             if effect.code == optional_parts.REPORT and effect.fields["part"] not in self.broken_parts:
                 raise Violation(
@@ -244,14 +245,16 @@ class SimulatedCluster:
             self.notify(lambda observer: observer.orders(node, effect))
 
     def excuse(self, *nodes: str) -> None:
-        """Tells the observers that these nodes have a trouble for which they may be fenced. Without a name, all nodes have one."""
+        """Notify the observers that these nodes have a fault for which they may be fenced. Without names, this applies
+        to all nodes.
+        """
         self.notify(lambda observer: observer.troubled(nodes or tuple(self.nodes)))
 
     def _granted(self, arbiter: Arbiter, holder: str) -> None:
         self.notify(lambda observer: observer.granted(arbiter, holder))
 
     def moves(self, source: str, target: str, resource: str) -> None:
-        """Migrates a guest alive: it runs here, then there, never on both."""
+        """Live-migrate a guest: it runs on the source and then on the target, never on both."""
         node = self.places.get(target)
         life = self.places[source].machine.services.pop(resource, None)
         if life is None:
@@ -263,17 +266,17 @@ class SimulatedCluster:
             self.notify(lambda observer: observer.came_to_life(target, resource))
 
     def dies(self, node: str, resource: str) -> None:
-        """Lets a service end by itself."""
+        """Make a service crash."""
         if self.places[node].machine.services.pop(resource, None) is not None:
             self.notify(lambda observer: observer.died(node, resource))
             self.notify(lambda observer: observer.ended_life(node, resource))
 
     def owners(self, resource: str) -> list[str]:
-        """The nodes on which a resource instance really runs."""
+        """Return the nodes on which a resource instance is really running."""
         return [name for name, node in self.places.items() if resource in node.machine.services]
 
     def new_request(self, purpose: str) -> tuple[int, str]:
-        """A serial and an id for a client's request."""
+        """Return a new serial number and id for a client request."""
         self._serial += 1
         return self._serial, f"{purpose}-{self._serial}"
 

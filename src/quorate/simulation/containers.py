@@ -1,6 +1,8 @@
-"""The containers of bundles in virtual time: guest nodes that have power as long as their container runs, wherever that is.
+"""The containers of bundles in the simulator: guest nodes that are powered for as long as their container runs on any
+host.
 
-The daemon is the first process of its container, so each ends with the other, and all services inside end with them.
+The remote daemon is the main process of its container, so if one exits so does the other, along with all services
+inside.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ if TYPE_CHECKING:
 class ContainerNode(SimulatedRemote, Observer):
     """The guest node inside a container.
 
-    `container`: the resource that provides it. `inside`: the only one whose agent may be called there.
+    `container` is the resource that provides it. `inside` is the only resource whose agent may run in it.
     """
 
     def __init__(self, name: str, container: str, inside: str, cluster: SimulatedCluster) -> None:
@@ -54,7 +56,7 @@ class ContainerNode(SimulatedRemote, Observer):
 
     def ended_life(self, node: str, resource: str) -> None:
         if resource == self.container and not self._cluster.owners(self.container):
-            self._cluster.calls.closed_by(self)  # the kernel of its machine lives, and says so
+            self._cluster.calls.closed_by(self)  # The host's kernel is alive, and closes the connection.
             self._vanish()
 
     def lost_power(self, node: str) -> None:
@@ -67,7 +69,7 @@ class ContainerNode(SimulatedRemote, Observer):
 
 
 def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[ContainerNode]:
-    """Adds a guest node for each container of the bundles that have a primitive inside. None of them runs yet."""
+    """Add a guest node for each container of the bundles that contain a primitive. None of them is running yet."""
     found = [
         ContainerNode(name, container, inside.get("id", ""), cluster)
         for bundle in bundles.filled(configuration)
@@ -81,5 +83,5 @@ def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[Co
 
 
 def machines(cluster: SimulatedCluster) -> int:
-    """Counts the nodes on which a service can run that is in no bundle."""
+    """Return the number of nodes that can run a service outside a bundle."""
     return sum(not isinstance(each, ContainerNode) for each in cluster.places.values())

@@ -1,7 +1,8 @@
-"""What should run when nothing is wrong, read from the configuration alone, without the scheduler.
+"""Computes what should run in a healthy cluster from the configuration alone, independently of the scheduler.
 
-A small reading on purpose: primitives, groups, clones and bundles, roles that an operator asked for, bans by place. What it does not
-understand (rules, remote nodes, what always fails) it does not judge. What needs a ticket runs where that is granted.
+It deliberately understands little: primitives, groups, clones and bundles, target roles, and bans from a node. It
+expects nothing of what it does not understand (rules, remote nodes, agents that always fail). A resource that needs a
+ticket is expected to run only if the ticket is granted.
 """
 
 from __future__ import annotations
@@ -14,21 +15,17 @@ import msgspec
 from quorate.model.cib.bundles import nodes_of
 from quorate.simulation.services import kind_of, plain
 
-SOON_MS = 10_000  # a start that takes longer is a slow one
+SOON_MS = 10_000  # A start that takes longer counts as slow.
 TRUE = frozenset({"true", "on", "yes", "y", "1"})
 STOPPED, UNPROMOTED = "stopped", ("unpromoted", "slave")
 
 
 class Expected(msgspec.Struct, frozen=True, kw_only=True):
-    """What the configuration asks of one primitive: on how many nodes it is active, on how many it is promoted, and with which parameters
-    it runs.
+    """What the configuration requires of one primitive."""
 
-    `least` is lower than `active` if it must go with others.
-    """
-
-    active: int
-    least: int
-    promoted: int
+    active: int  # The number of nodes that it should be active on.
+    least: int  # The minimum number, which is lower than `active` if it is colocated with others.
+    promoted: int  # The number of promoted instances.
     parameters: Mapping[str, str]
     is_unique: bool = False
     is_notified: bool = False
@@ -42,13 +39,17 @@ def meta_of(element: Any) -> dict[str, str]:
 
 
 def is_hopeless(agent: str) -> bool:
-    """Whether an agent's service never runs for long, wherever it is started."""
+    """Return whether an agent's service never runs for long, wherever it is started."""
     kind = kind_of(agent)
     return bool(kind.always_fails) or kind.is_flaky
 
 
 def returns_soon(configuration: Any, resource: str) -> bool:
-    """Whether it comes back by itself when it has died. Some failures wait for a person, some starts are slow, under whatever name."""
+    """Return whether a resource recovers quickly by itself after a crash.
+
+    It does not if its failures wait for an operator or its start is slow. This is read from the configuration, so it
+    holds under any resource name.
+    """
     found = next(
         (each for each in configuration.iterfind("resources//primitive") if each.get("id") == plain(resource)), None
     )
@@ -58,7 +59,7 @@ def returns_soon(configuration: Any, resource: str) -> bool:
 
 
 def left_alone(configuration: Any) -> bool:
-    """Whether people have told the cluster to keep its hands off something."""
+    """Return whether anything is in maintenance mode or unmanaged."""
     pairs = configuration.iter("nvpair")
     asked = {(pair.get("name"), (pair.get("value") or "").lower() in TRUE) for pair in pairs}
     return bool(asked & {("maintenance", True), ("maintenance-mode", True), ("is-managed", False)})
@@ -72,7 +73,7 @@ def is_in_standby(configuration: Any, node: str) -> bool:
 
 
 def is_granted(configuration: Any, ticket: str) -> bool:
-    """Whether a ticket is granted, by the status section beside the configuration."""
+    """Return whether a ticket is granted, according to the status section of the same CIB."""
     states = configuration.getparent().iterfind("status/tickets/ticket_state")
     return any(
         each.get("id") == ticket and each.get("granted") == "true" and each.get("standby") != "true" for each in states
@@ -80,7 +81,7 @@ def is_granted(configuration: Any, ticket: str) -> bool:
 
 
 def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
-    """What is expected of each primitive, by its id."""
+    """Return what is expected of each primitive, by id."""
     bound_to = {rule.get("rsc"): rule.get("ticket") for rule in configuration.iterfind("constraints/rsc_ticket")}
     bans: dict[str, set[str]] = {}
     for rule in configuration.iterfind("constraints/rsc_location"):
@@ -95,7 +96,7 @@ def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
             continue
         meta = meta_of(top)
         members = [top] if top.tag == "primitive" else list(top.iter("primitive"))
-        group = next(top.iter("group"), None)  # itself, or within a clone
+        group = next(top.iter("group"), None)  # The element itself, or a group within a clone.
         inner = meta_of(group) if group is not None else {}
         allowed = nodes - len(bans.get(top.get("id"), ()))
         if top.tag in ("clone", "master"):
@@ -113,7 +114,7 @@ def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
             if member.get("class") != "ocf" or member.get("provider") != "simulated":
                 continue
             if is_hopeless(member.get("type")):
-                break  # and whatever stands behind it in its group
+                break  # Also skip the members after it in its group.
             role = (own.get("target-role") or inner.get("target-role") or meta.get("target-role") or "started").lower()
             if role == STOPPED:
                 if group is not None:

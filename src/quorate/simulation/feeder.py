@@ -1,4 +1,9 @@
-"""The feeder and the watchdog of a simulated node. The feeder's decisions are the real ones (`core/promises/feeding`)."""
+"""The watchdog of a simulated node, and its feeder: the process that feeds the watchdog while the node keeps its
+promise.
+
+A promise is the node's commitment to self-fence if it is cut off for too long. The feeder's decisions are made by the
+real code (`core/promises/feeding`).
+"""
 
 from __future__ import annotations
 
@@ -14,14 +19,14 @@ from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renew
 
 from .world import World
 
-NOTICE_NS = 100 * MILLISECOND  # until the feeder has seen a request for another promise
+NOTICE_NS = 100 * MILLISECOND  # How long the feeder takes to notice a request for a different promise.
 UNARMED_NS = (
     10 * SECOND
-)  # until the manager's driver reports a watchdog that is not armed (`host/manager/own_attributes`)
+)  # How long until the manager's driver reports an unarmed watchdog (`host/manager/own_attributes`).
 
 
 class FeederHost(Protocol):
-    """What the feeder needs of its node."""
+    """What the feeder needs from its node."""
 
     @property
     def now(self) -> int: ...
@@ -32,29 +37,32 @@ class FeederHost(Protocol):
 
 
 class SimulatedFeeder:
-    """The feeder of one node, with the memory that it shares and its watchdog."""
+    """The feeder of one node, with its shared memory and its watchdog."""
 
     def __init__(self, world: World, host: FeederHost, watchdog_ms: int) -> None:
         self._world = world
         self._host = host
-        self.watchdog_ms = watchdog_ms  # the configured timeout; 0: there is no watchdog
-        self.is_watchdog_missing = False  # it cannot be armed from the feeder's next start on
-        self.is_healthy: Callable[[], bool] = lambda: True  # whether the node's quorum disk lets the watchdog be fed
+        self.watchdog_ms = watchdog_ms  # The configured timeout, or 0 if there is no watchdog.
+        # If set, the watchdog cannot be armed from the feeder's next start on.
+        self.is_watchdog_missing = False
+        # Whether the node's quorum disk allows the watchdog to be fed.
+        self.is_healthy: Callable[[], bool] = lambda: True
         self.terms: FeederTerms | None = None
         self.state: FeederState | None = None
         self._enforcer = Enforcer()
         self._reported: FeederReport | None = None
         self._is_running = self._has_watchdog = False
-        self._turn = 0  # the number of the turn that is due next
+        self._turn = 0  # The number of the next loop iteration. Scheduled ones with other numbers are obsolete.
         self._stopped_until = 0
         self._unarmed_report_at = 0
-        self._strikes_at: int | None = None  # None: not armed
+        self._strikes_at: int | None = None  # When the watchdog fires, or None if it is not armed.
 
     @property
     def is_armed(self) -> bool:
         return self._strikes_at is not None
 
     def tell(self, terms: FeederTerms) -> None:
+        """Give the feeder new terms from the manager, starting the feeder if it is not running."""
         former, self.terms = self.terms, terms
         if not self._is_running:
             self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
@@ -69,14 +77,18 @@ class SimulatedFeeder:
             self._plan_turn(NOTICE_NS)
 
     def refusal(self, effect: fx.RunAgent) -> ev.AgentExited | None:
-        """Return what the manager hears in place of the agent's exit, if the agent must not be run."""
+        """If an agent must not run, return the event that the manager gets instead of the agent's exit. Otherwise
+        return None.
+        """
         if self.terms is None or not feeder_terms.is_start(effect):
             return None
         return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._host.now)
 
     def end(self, *, disarms: bool) -> None:
-        """End the feeder, with the cluster software or with the power. A watchdog that is not disarmed strikes."""
-        if disarms or self._strikes_at is not None:  # without a watchdog, the feeder outlives its supervisor
+        """Stop the feeder, because the cluster software stops or the power is cut. A watchdog that is not disarmed will
+        fire.
+        """
+        if disarms or self._strikes_at is not None:  # Without a watchdog, the feeder outlives its supervisor.
             self._is_running, self._stopped_until = False, 0
             self._turn += 1
         if disarms:
@@ -84,7 +96,9 @@ class SimulatedFeeder:
             self._enforcer = Enforcer()
 
     def stop(self, duration: int, *, with_watchdog: bool) -> None:
-        """Let the feeder stand still. A watchdog inside a paused virtual machine stands still with it."""
+        """Freeze the feeder for `duration`. With `with_watchdog` the watchdog is frozen too, as in a paused virtual
+        machine.
+        """
         self._stopped_until = max(self._stopped_until, self._world.now + duration)
         if with_watchdog and self._strikes_at is not None:
             self._strikes_at += duration

@@ -1,6 +1,8 @@
-"""The ground truth: machines with their power, disks, processes and services, whatever the cluster believes.
+"""The simulator's ground truth: the real state of each machine's power, disk, processes and services, whatever the
+cluster believes.
 
-Agents start and stop services, and a loss of power ends them. The checkers read this, not the CIB, to see whether a service runs twice.
+Agents start and stop services, and a power loss kills them. The checkers read this state, not the CIB, to see whether a
+service runs twice.
 """
 
 from __future__ import annotations
@@ -18,8 +20,11 @@ DISK_DELAY_NS = (200_000, 4_000_000)
 
 
 class SimulatedDisk(msgspec.Struct):
-    """What survives a loss of power: durable writes only. A write under way is lost or kept whole (the real storage
-    cuts a torn tail; that is its own test's business)."""
+    """The durable writes of one machine, which survive a power loss.
+
+    A write in flight is either lost or kept whole. The real storage truncates a torn tail, and has its own test for
+    that.
+    """
 
     promised: int = 0
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))
@@ -32,16 +37,16 @@ class SimulatedDisk(msgspec.Struct):
     counter: int = 0
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
     alerts: list[alert_model.Record] = msgspec.field(default_factory=list)
-    settings: Agreed | None = None  # as the engine finds them at its next start
-    between: tuple[str, ...] = ()  # engines, while a change of it is open
-    is_full: bool = False  # and its reserve is used up
-    needs_reserve: bool = False  # full, but the reserve still takes the writes
+    settings: Agreed | None = None  # the cluster-wide settings that the engine reads at its next start
+    between: tuple[str, ...] = ()  # the old and the new engine, while an engine switch is unfinished
+    is_full: bool = False  # the disk is full and its reserve is used up: writes fail
+    needs_reserve: bool = False  # the disk is full, but writes still fit into the reserve
     delay_ns: tuple[int, int] = DISK_DELAY_NS
     busy_until: int = 0
 
 
 class RunningAction(msgspec.Struct):
-    """One agent's action in progress on a machine."""
+    """An agent action that is in progress on a machine."""
 
     key: str
     resource: str
@@ -51,39 +56,40 @@ class RunningAction(msgspec.Struct):
 
 
 class RunningService(msgspec.Struct):
-    """A service that runs on one machine. `follows`: the node that a replica was told to follow."""
+    """A service that runs on one machine."""
 
     since: int
     agent: str
     parameters: dict[str, str]
     is_promoted: bool = False
-    follows: str = ""
-    is_whole: bool = True  # False while its start, or its end, is under way
+    follows: str = ""  # for a replica: the node that it was instructed to follow
+    is_whole: bool = True  # False while the service is starting or stopping
 
 
 class SimulatedMachine(msgspec.Struct):
-    """One computer. `boot` counts its boots; `services` has what runs in this boot, by resource instance."""
+    """One simulated computer."""
 
     name: str
     id: int
-    boot: int = 0
+    boot: int = 0  # the number of boots so far
     is_on: bool = False
     disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
+    # the services that run in this boot, by resource instance
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
     agents: dict[str, RunningAction] = msgspec.field(default_factory=dict)
     facts: bytes = b""
-    is_run_full: bool = False  # its run directory has no room, so the facts stay as they were
+    is_run_full: bool = False  # the run directory is full, so `facts` cannot be updated
     powered_off_at: int = -1
     knows_all: bool = (
-        False  # since it was started: a view with every node, or a person's word that who is missing is off
+        False  # since the start, it saw all nodes in a view, or an operator confirmed the missing ones off
     )
-    lied_about: bool = False  # a device said this boot is off, and it is not
+    lied_about: bool = False  # a fence device falsely reported this boot as powered off
     paused_until: int = 0
-    clock_lag: int = 0  # by how much its BOOTTIME is behind the world's time, once the last pause is over
+    clock_lag: int = 0  # how far BOOTTIME lags behind simulation time after the last pause
     clock_stopped_until: int = 0
 
     def clock(self, now: int) -> int:
-        """Return the machine's BOOTTIME at this time of the world."""
+        """Return the machine's BOOTTIME at the simulation time `now`."""
         return max(now, self.clock_stopped_until) - self.clock_lag
 
     @property
@@ -105,7 +111,7 @@ class SimulatedMachine(msgspec.Struct):
         self.lied_about = False
 
 
-# as the supervisor has it: a process that ends is started again, at once the first time, then with growing pauses
+# As in the real supervisor, a process that exits is restarted: at once the first time, then after growing delays.
 PAUSES_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 STEADY_NS = 30 * SECOND
 MANAGER_FAILURES_MAX = 5
@@ -114,12 +120,11 @@ START_NS = 200 * MILLISECOND
 
 
 class SimulatedProcess(msgspec.Struct):
-    """A process of the node: `run` counts its starts (events for an older run are dropped), `stopped_until` is
-    SIGSTOP."""
+    """One process of a simulated node."""
 
-    run: int = 0
+    run: int = 0  # identifies the current run; events for an older run are dropped
     alive: bool = False
-    stopped_until: int = 0
+    stopped_until: int = 0  # the process is suspended (SIGSTOP) until this time
     backlog: list[Callable[[], None]] = msgspec.field(default_factory=list)
     timers: dict[str, int] = msgspec.field(default_factory=dict)
     started_at: int = 0
@@ -127,7 +132,7 @@ class SimulatedProcess(msgspec.Struct):
     failed_at: list[int] = msgspec.field(default_factory=list)
 
     def end(self) -> None:
-        """Ends this run of the process, with its timers and all that waited for it."""
+        """Terminate this run of the process, and drop its timers and its queued events."""
         self.alive = False
         self.run += 1
         self.backlog.clear()
@@ -135,7 +140,7 @@ class SimulatedProcess(msgspec.Struct):
         self.stopped_until = 0
 
     def failed(self, now: int) -> int:
-        """Counts a crash or a kill of the process. Returns the time until it runs again."""
+        """Record a crash or a kill of the process, and return the delay until it runs again."""
         if now - self.started_at > STEADY_NS:
             self.failures = 0
         pause = PAUSES_NS[min(self.failures, len(PAUSES_NS) - 1)]

@@ -1,4 +1,7 @@
-"""Whether the cluster is at rest, and what must hold when it is: what can run runs, as it is configured, and is known to run."""
+"""Determines whether the simulated cluster is idle, and checks what must hold when it is.
+
+In an idle cluster everything that can run is running as configured, and the cluster knows it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def busy(cluster: SimulatedCluster) -> str:
-    """What goes on still, among the nodes that have a manager; "" when nothing does."""
+    """Return what is still in progress among the nodes that have a manager, or "" if the cluster is idle."""
     dc: Manager | None = None
     indexes = set()
     for name, node in cluster.nodes.items():
@@ -64,7 +67,7 @@ def dc_of(cluster: SimulatedCluster) -> Manager | None:
 
 
 def missing(cluster: SimulatedCluster) -> str:
-    """What does not run as the configuration asks for; "" when all does. For a whole cluster with nothing switched off."""
+    """Describe a service that does not run as configured, or return "" if all do. This assumes that all nodes are up."""
     dc = dc_of(cluster)
     if dc is None:
         return "there is no DC"
@@ -84,7 +87,9 @@ def missing(cluster: SimulatedCluster) -> str:
 
 
 def check(cluster: SimulatedCluster) -> None:
-    """Checks an idle cluster: each service runs as configured and follows whom it was told to, and the cluster knows all of it."""
+    """Check an idle cluster: each service runs as configured, each replica follows the promoted instance, and the
+    status shows all of it.
+    """
     dc = dc_of(cluster)
     assert dc is not None
     digests = {node.manager.state.digest() for node in cluster.nodes.values() if node.manager is not None}
@@ -108,7 +113,9 @@ def check(cluster: SimulatedCluster) -> None:
 
 
 def check_known(cluster: SimulatedCluster) -> None:
-    """Checks that an idle cluster knows of everything that runs on its members, and of nothing that does not."""
+    """Check that the status of an idle cluster includes everything that runs, and shows no pending operation that does
+    not.
+    """
     dc = dc_of(cluster)
     if dc is not None:
         _check_pending(cluster, dc)
@@ -121,7 +128,7 @@ def check_known(cluster: SimulatedCluster) -> None:
 
 
 def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
-    """What the status shows as under way is under way."""
+    """Check that every operation that the status shows as pending is really in flight."""
     under_way = {running.resource for node in cluster.places.values() for running in node.machine.agents.values()}
     for history in dc.state.cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource"):
         resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
@@ -132,7 +139,10 @@ def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
 
 
 def _is_connected(cluster: SimulatedCluster, far: SimulatedRemote) -> bool:
-    """A daemon whose host has died does not notice it before another one calls, even if that host is up again."""
+    """Return whether a remote node is really connected.
+
+    A daemon whose host has died does not notice until another host connects, even if the old one is up again.
+    """
     host = cluster.nodes.get(far.daemon.host) if far.daemon is not None else None
     return host is not None and host.manager is not None and host_of(host.manager.state.cib, far.name) == host.name
 
@@ -154,6 +164,6 @@ def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: s
 
 
 def _known_places(cluster: SimulatedCluster, dc: Manager) -> set[tuple[str, str]]:
-    """(node, instance) of all that the cluster takes for active."""
+    """Return (node, instance) for everything that the cluster considers active."""
     ws = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
     return {(place.name, rsc.history_id or rsc.id) for rsc in ws.all_resources for place in rsc.running_on}

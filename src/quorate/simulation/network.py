@@ -1,7 +1,8 @@
-"""The simulated wires: links between nodes that lose, delay, reorder, duplicate, cut and replay what is sent.
+"""The simulated network: links between nodes that can lose, delay, reorder, duplicate, block and replay datagrams.
 
-Decided here: whether and when a datagram arrives. It knows nothing of what is in it but its size. Everything random comes from the
-world's "network" stream. Faults are named by link (None: all links) and by direction, so that one-way cuts exist.
+This module decides whether and when a datagram arrives. It knows only the size of a datagram, not its content.
+Randomness comes from the world's "network" stream. A fault applies to a link (None: all links) and to a direction, so
+one-way cuts are possible.
 """
 
 from __future__ import annotations
@@ -19,23 +20,23 @@ from quorate.simulation.world import World
 Receiver = Callable[[str, int, Any], None]  # link, source, datagram
 
 DELAY_NS_MAX = MILLISECOND // 2
-RECORDED_MAX = 64  # old datagrams kept for replay, for each source
+RECORDED_MAX = 64  # the number of old datagrams per source that are kept for replay
 
 
 class Conditions(msgspec.Struct):
-    """How a link behaves when nothing is cut. Probabilities are for each datagram and receiver."""
+    """The behaviour of a link that is not cut. The probabilities apply per datagram and receiver."""
 
     delay_ns_min: int = MILLISECOND // 10
     delay_ns_max: int = DELAY_NS_MAX
     loss: float = 0.0
     duplicate: float = 0.0
-    reorder: float = 0.0  # delayed by up to `reorder_ns` more
+    reorder: float = 0.0  # a reordered datagram is delayed by up to `reorder_ns` more
     reorder_ns: int = 20 * MILLISECOND
     bytes_per_second: int = 0  # 0: no limit
 
 
 class Network:
-    """All links of one cluster. `attach` makes a node reachable; `send` tries to reach it."""
+    """All links of one cluster. `attach` makes a node reachable, and `send` tries to reach it."""
 
     def __init__(self, world: World, links: Iterable[str]) -> None:
         self.world = world
@@ -45,9 +46,11 @@ class Network:
         self._draw = self._random.random
         self._draw_aside = world.stream("network-aside").random
         self._receivers: dict[int, Receiver] = {}
-        self._cuts: dict[tuple[str, int, int], int] = {}  # -> since
-        self._holes: dict[tuple[str, int, int], int] = {}  # -> the most bytes that pass
-        self._strangers: dict[tuple[int, int], int] = {}  # whose settings do not have each other -> since
+        self._cuts: dict[tuple[str, int, int], int] = {}  # (link, source, target) -> time of the cut
+        # (link, source, target) -> largest size in bytes that passes
+        self._holes: dict[tuple[str, int, int], int] = {}
+        # pairs of nodes whose settings or engines do not match -> since when
+        self._strangers: dict[tuple[int, int], int] = {}
         self._known: dict[int, frozenset[int]] = {}
         self._engines: dict[int, str] = {}
         self._busy_until: dict[tuple[str, int, int], int] = {}
@@ -60,9 +63,9 @@ class Network:
         self._recorded.setdefault(node, deque(maxlen=RECORDED_MAX))
 
     def acquaint(self, node: int, known: Iterable[int], engine: str = "") -> None:
-        """Limits a node to the peers that its settings have, and to those with the same `engine` ("" keeps the engine).
+        """Limit a node to the peers that are in its settings and run the same `engine` ("" keeps the node's engine).
 
-        This is no fault, and `heal` does not undo it.
+        This is not a fault, and `heal` does not undo it.
         """
         self._engines[node] = engine or self._engines.get(node, "")
         self._known[node] = frozenset(known) | {node}
@@ -74,24 +77,27 @@ class Network:
                     self._strangers.setdefault(pair, self.world.now)
 
     def cut(self, source: int, target: int, link: str | None = None) -> None:
-        """Nothing arrives from `source` at `target` any more; the other direction stays."""
+        """Drop all datagrams from `source` to `target`. The other direction is not affected."""
         for name in self.links if link is None else (link,):
             self._cuts.setdefault((name, source, target), self.world.now)
         self.last_fault_at = self.world.now
 
     def mend(self, source: int, target: int, link: str | None = None) -> None:
+        """Undo a `cut`."""
         for name in self.links if link is None else (link,):
             if self._cuts.pop((name, source, target), None) is not None:
                 self.last_fault_at = self.world.now
 
     def lose_large(self, source: int, target: int, bytes_max: int, link: str | None = None) -> None:
-        """Drops large datagrams from `source` to `target`, as a path with a smaller MTU does without a word."""
+        """Silently drop large datagrams from `source` to `target`, as a path with a smaller MTU does."""
         for name in self.links if link is None else (link,):
             self._holes[name, source, target] = bytes_max
         self.last_fault_at = self.world.now
 
     def partition(self, *sides: Iterable[int]) -> None:
-        """Splits the network, so that only nodes of one side reach each other. A node on no side is alone."""
+        """Split the network, so that only nodes of the same partition reach each other. A node in no partition is
+        isolated.
+        """
         side_of = {node: index for index, side in enumerate(sides) for node in side}
         for a in self._receivers:
             for b in self._receivers:
@@ -101,7 +107,7 @@ class Network:
                     self.mend(a, b)
 
     def heal(self) -> None:
-        """No cuts, no loss, no reordering, no congestion."""
+        """Remove all cuts, size limits, loss, duplication, reordering and congestion."""
         self.last_fault_at = self.world.now
         self._cuts.clear()
         self._holes.clear()
@@ -110,11 +116,13 @@ class Network:
             conditions.delay_ns_max = DELAY_NS_MAX
 
     def disturbed(self) -> None:
-        """Conditions were changed by hand: what follows is no quiet time."""
+        """Record that the caller changed `conditions` directly, so that checkers do not count the time as free of
+        faults.
+        """
         self.last_fault_at = self.world.now
 
     def unreachable_since(self, source: int, target: int) -> int | None:
-        """Since when no link leads from source to target; None while one does."""
+        """Return the time since which no link leads from `source` to `target`, or None if one does."""
         if (source, target) in self._strangers:
             return self._strangers[source, target]
         since = 0
@@ -129,7 +137,7 @@ class Network:
         return bool(self._cuts or self._strangers)
 
     def replay(self, source: int) -> None:
-        """An attacker sends a recorded datagram again, to the node that it was for."""
+        """Send a recorded datagram to its original target again, as an attacker would."""
         recorded = self._recorded.get(source)
         if not recorded:
             return
@@ -138,7 +146,10 @@ class Network:
         self._arrive_later(link, source, target, data, self._delay(link))
 
     def send(self, link: str, source: int, target: int, data: Sized, frames: int = 1, frame_bytes: int = 0) -> None:
-        """What travels in several `frames` is lost with any of them. `frame_bytes` is then the size of a full frame."""
+        """Send a datagram.
+
+        A datagram of several `frames` is lost if any frame is lost. `frame_bytes` is then the size of a full frame.
+        """
         counters = self.counters
         counters["sent"] += 1
         if (link, source, target) in self._cuts:
@@ -170,8 +181,10 @@ class Network:
             self._arrive_later(link, source, target, data, delay + self._delay(link))
 
     def send_aside(self, link: str, source: int, target: int, data: Sized) -> None:
-        """Send a datagram under the same conditions as any other, but with a random stream of its own. So it does not change what a seed
-        does to the other datagrams."""
+        """Send a datagram under the usual conditions, but with a separate random stream.
+
+        So it does not change what a seed does to the other datagrams.
+        """
         draw, sent = self._draw, self.counters["sent"]
         self._draw, self.counters["sent"] = self._draw_aside, 0
         try:
@@ -185,7 +198,7 @@ class Network:
         return conditions.delay_ns_min + int(self._draw() * spread)
 
     def _transmission(self, link: str, source: int, target: int, size: int) -> int:
-        """The time that a datagram needs on a slow line, where it waits for those before it."""
+        """Return the time that a datagram needs on a slow line, including the wait for the datagrams before it."""
         rate = self.conditions[link].bytes_per_second
         if not rate:
             return 0

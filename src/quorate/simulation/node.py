@@ -1,7 +1,8 @@
-"""A simulated node: the manager and the disk of one machine, driven as the daemon drives them.
+"""A simulated node: the manager and the disk of one machine, driven in the same way as the daemon drives them.
 
-The node decides nothing about the cluster. Its power and its processes are in `supervisor`. A subclass in `engines` adds the engine, and
-`SimulatedRunner` runs the agents.
+The node passes events to the manager and executes the effects that it returns. It makes no cluster decisions itself.
+Power and processes are modelled in `supervisor`, a subclass in `engines` adds the engine, and `SimulatedRunner` runs
+the agents. The feeder is the process that feeds the watchdog.
 """
 
 from __future__ import annotations
@@ -35,15 +36,15 @@ from .ground_truth import SimulatedDisk, SimulatedMachine
 from .network import Network
 from .supervisor import SimulatedSupervisor, SupervisorSurroundings
 
-NO_CLIENT = -1  # nobody waits for the answer
+NO_CLIENT = -1  # the client id of a request whose reply is not awaited
 WALL_EPOCH = 1_700_000_000
 REBOOT_NS = 8 * SECOND
 DiskWrite = fx.SaveState | fx.SavePromise | fx.SavePromiseTable | fx.AppendJournal
-AGENT_CLIENT = 2  # the connection over which agents ask their manager
+AGENT_CLIENT = 2  # the client id of the connection over which agents talk to their manager
 
 
 class Surroundings(SupervisorSurroundings, Protocol):
-    """What a node needs of its cluster."""
+    """The interface that a node needs from its cluster."""
 
     network: Network
 
@@ -62,14 +63,14 @@ class SimulatedNode(SimulatedSupervisor):
     """One node of a simulated cluster. It runs by itself after `boot`."""
 
     around: Surroundings
-    ahead_s = 0  # by how much its clock is ahead of the others
+    ahead_s = 0  # how many seconds its wall clock is ahead of the others
     plans = 0  # how often its manager has run the scheduler
-    ends_orphans = True  # a new manager kills the agents of the former one
+    ends_orphans = True  # whether a new manager kills the agents of the previous one
     before_start: Callable[[], None] | None = (
-        None  # called once, when the manager has decided on a start and not yet acted
+        None  # called once, after the manager has decided on a start and before it acts
     )
     _wall_told = 0
-    _first_arbiters: tuple[Arbiter, ...] = ()  # by the settings with which its manager began
+    _first_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
     def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration) -> None:
         super().__init__(machine, around, manager)
@@ -78,15 +79,15 @@ class SimulatedNode(SimulatedSupervisor):
         self._incarnations = 0
         self._meeting = Meeting()
         self.feeder = SimulatedFeeder(around.world, self, manager.watchdog_ms)
-        self.reset_ns = REBOOT_NS  # from a reset by its feeder or watchdog until it runs again
+        self.reset_ns = REBOOT_NS  # the time from a reset by the feeder or the watchdog to the next boot
 
     @property
     def wall(self) -> int:
-        """The time of its clock, in seconds since 1970."""
+        """The node's wall clock time, in seconds since 1970."""
         return WALL_EPOCH + self.ahead_s + self.around.world.now // SECOND
 
     def is_refused(self, peer: NodeId) -> None:
-        """Tells the manager that a peer's kernel refuses the heartbeats."""
+        """Notify the manager that a peer's kernel refuses the heartbeats."""
         self.learns(ev.FromEngine(event=group.Diagnosis(code="refused", peer=peer, link=None, fields={})))
 
     def _hang_up(self) -> None:
@@ -96,7 +97,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.feeder.end(disarms=disarms)
 
     def renewals(self) -> Renewals:
-        """Return what the engine has last written for the feeder. Corosync's writes nothing."""
+        """Return the renewals that the engine last wrote for the feeder. The Corosync engine writes none."""
         return Renewals()
 
     def self_fence(self, cause: str) -> None:
@@ -107,7 +108,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.around.world.after(self.reset_ns, self.boot)
 
     def report_unarmed(self) -> None:
-        """Tell the cluster that the watchdog is not armed, as the manager's driver does."""
+        """Report to the cluster that the watchdog is not armed, as the manager's driver does."""
         if (
             self.manager is not None
             and self.manager.situation.synced
@@ -117,7 +118,7 @@ class SimulatedNode(SimulatedSupervisor):
             self.ask(NO_CLIENT, protocol.AttributeSet(serial=0, request=request, name=UNARMED, value="1", wait=False))
 
     def pause(self, duration: int, *, with_watchdog: bool, with_clock: bool = False) -> None:
-        """Let all of the cluster software stand still. In a paused virtual machine the watchdog stands still too, and often the clock."""
+        """Suspend all cluster software. In a paused virtual machine the watchdog stops too, and often the clock."""
         machine = self.machine
         assert not self.is_paused and not (with_clock and self.runs_engine == "corosync")
         machine.paused_until = self.around.world.now + duration
@@ -169,12 +170,12 @@ class SimulatedNode(SimulatedSupervisor):
         )
 
     def hears(self, event: group.EngineEvent) -> None:
-        """The manager, from its engine."""
+        """Pass an event from the engine to the manager."""
         for each in self._meeting.hear(event, self.around.world.now):
             self.learns(ev.FromEngine(event=each))
 
     def _meet(self, until: int) -> None:
-        """All change their engine."""
+        """Start waiting, at most until `until`, for all nodes to meet on the new engine after an engine switch."""
         meeting, clock = self._meeting, self.around.world
         meeting.begin([node for _, node, _ in self.manager_configuration.nodes], until)
 
@@ -186,7 +187,7 @@ class SimulatedNode(SimulatedSupervisor):
         clock.after(max(0, until - clock.now), over)
 
     def learns(self, event: ev.Outer) -> None:
-        """Gives an event to the manager, and carries out its effects."""
+        """Pass an event to the manager, and execute its effects."""
 
         def run() -> None:
             manager = self.manager
@@ -214,12 +215,12 @@ class SimulatedNode(SimulatedSupervisor):
         self.learns(ev.StopAsked())
 
     def look_at_file(self) -> None:
-        """Reads quorate.toml, as the manager's driver does every few seconds (`host/manager/following`)."""
+        """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/following`)."""
         if self.manager_configuration.file is not None:
             self.learns(ev.FileRead(file=self.manager_configuration.file))
 
     def learns_later(self, delay: int, event: ev.Event) -> None:
-        """Gives an event to this run of the manager after a delay."""
+        """Pass an event to the manager after a delay, unless the manager has restarted by then."""
         run = self.manager_process.run
         self.around.world.after(delay, lambda: self.learns(event) if self.manager_process.run == run else None)
 
@@ -298,13 +299,13 @@ class SimulatedNode(SimulatedSupervisor):
                 pass
 
     def _at_start(self, disk: SimulatedDisk) -> ManagerConfiguration:
-        """The manager's configuration, as the daemon reads it from the node's files."""
+        """Return the manager's configuration, as the daemon reads it from the node's files at startup."""
         known = self.manager_configuration
         is_written = disk.settings is not None and known.file is not None and known.file.says_the_same(disk.settings)
         return msgspec.structs.replace(known, is_file_written=is_written, between=disk.between)
 
     def _keep_settings(self, agreed: Agreed) -> None:
-        """Stores the agreed settings for the next start. The file follows, unless somebody has edited it."""
+        """Store the cluster-wide settings for the next start. Update the settings file too, unless it has been edited."""
         file, former = self.manager_configuration, self.machine.disk.settings
         self.machine.disk.settings = agreed
         if file.file is not None and (former is None or file.file.says_the_same(former)):
@@ -352,7 +353,10 @@ class SimulatedNode(SimulatedSupervisor):
                 self.around.world.after(REBOOT_NS, self.boot)
 
     def _save(self, effect: DiskWrite) -> None:
-        """Durable after a moment, in the order of asking (one thread writes); a crash before that loses it."""
+        """Make a write durable after a short delay. A crash before that loses it.
+
+        Writes complete in the order of their requests, because one thread performs them.
+        """
         data = effect.document() if isinstance(effect, fx.SaveState) else b""
         run, boot = self.manager_process.run, self.machine.boot
         clock, disk = self.around.world, self.machine.disk
@@ -365,7 +369,7 @@ class SimulatedNode(SimulatedSupervisor):
             return
         is_over = self.manager_process.run != run or not self.manager_process.alive
         if is_over and not self.departed:
-            return  # one that leaves sees its last writes through
+            return  # only a manager that leaves cleanly completes its last writes
         disk = machine.disk
         if disk.is_full:
             self.learns(ev.Saved(key=effect.key, error="no space left on device"))
@@ -393,7 +397,7 @@ class SimulatedNode(SimulatedSupervisor):
         )
 
     def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:
-        """The CIB as the scheduler's worker gets it: serialized, and parsed again."""
+        """Return the CIB as the scheduler's worker gets it: serialized and parsed again."""
         return etree.fromstring(effect.cib.serialize())
 
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
@@ -411,7 +415,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.around.fence(self.name, effect, done)
 
     def give_score(self, effect: fx.RunAgent, score: str | None) -> None:
-        """Sets the promotion score as `crm_master` does, if it has changed."""
+        """Set the promotion score as `crm_master` does, if it has changed."""
         if self.manager is None:
             return
         name = "master-" + effect.resource.partition(":")[0]
@@ -419,7 +423,7 @@ class SimulatedNode(SimulatedSupervisor):
             self.set_attribute("score", name, score)
 
     def set_attribute(self, purpose: str, name: str, value: str | None) -> None:
-        """Sets an attribute of this node for one of its agents."""
+        """Set an attribute of this node on behalf of one of its agents."""
         serial, request = self.around.new_request(purpose)
         asked = protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=self.name)
         self.ask(AGENT_CLIENT, asked)

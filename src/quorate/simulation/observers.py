@@ -1,6 +1,7 @@
-"""Observers of a simulated cluster: checkers, the trace, and whatever measures a run.
+"""The base class for observers of a simulated cluster: checkers, the trace, and measurements.
 
-An observer hears what really happens. It raises `Violation` if a rule is broken. The nodes learn nothing from it.
+An observer is notified of what really happens, and raises `Violation` if a rule is broken. The nodes learn nothing from
+it.
 """
 
 from __future__ import annotations
@@ -17,62 +18,64 @@ class Observer:
     """The events that can be observed. A subclass overrides those that it needs."""
 
     def reported(self, node: str, report: fx.Report) -> None:
-        """A manager writes a report into its log."""
+        """Called when a manager writes a report to its log."""
 
     def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
-        """A manager asks for a run of an agent."""
+        """Called when a manager requests an agent run."""
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
-        """An agent's action begins."""
+        """Called when an agent action begins."""
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        """An agent's action has ended."""
+        """Called when an agent action has finished."""
 
     def came_to_life(self, node: str, resource: str) -> None:
-        """A service has become active."""
+        """Called when a service has become active."""
 
     def promoted(self, node: str, resource: str) -> None:
-        """An instance has become the promoted one."""
+        """Called when an instance has been promoted."""
 
     def died(self, node: str, resource: str) -> None:
-        """A service has ended by itself. `ended_life` follows."""
+        """Called when a service has died by itself. `on_service_stopped` follows."""
 
     def ended_life(self, node: str, resource: str) -> None:
-        """A service has ended by a stop, by a migration, or by itself. A loss of power is told by `lost_power` only."""
+        """Called when a service was stopped, has migrated away, or has died. A power loss is reported only by
+        `on_power_lost`.
+        """
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        """A fence device is told to switch a node."""
+        """Called when a fence device receives a request for a node."""
 
     def switches(self, by: str, target: str) -> None:
-        """A fence device carries out its order, or pretends to."""
+        """Called when a fence device executes its request, or pretends to."""
 
     def takes_power(self, by: str, target: str, ordered: int) -> None:
-        """A fence device really switches a node off. `ordered` is the time of the order."""
+        """Called when a fence device really powers a node off. `ordered` is the time of the request."""
 
     def lost_power(self, node: str) -> None:
-        """A machine that was on has lost its power."""
+        """Called when a running machine has lost power."""
 
     def ended_itself(self, node: str, cause: str) -> None:
-        """A node switches itself off, or reboots."""
+        """Called when a manager powers off or reboots its own node."""
 
     def self_fenced(self, node: str, cause: str) -> None:
-        """A node is reset by its feeder or its watchdog."""
+        """Called when a node is reset by its watchdog or by the process that feeds it."""
 
     def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
-        """A whole machine stands still, until its `paused_until`."""
+        """Called when a whole machine is paused, until its `paused_until`."""
 
     def stored_promises(self, node: str) -> None:
-        """A node's table of self-fencing promises has reached its disk."""
+        """Called when a node's table of self-fencing promises has reached its disk."""
 
     def granted(self, arbiter: Arbiter, holder: str) -> None:
-        """An arbiter has given its grant to another node."""
+        """Called when an arbiter has given its grant to another node."""
 
     def troubled(self, nodes: Collection[str]) -> None:
-        """A fault begins or ends for which these nodes may be fenced."""
+        """Called at the start and the end of a fault for which these nodes may be fenced."""
 
 
 class Trace(Observer):
-    """Writes reports, actions of agents and losses into the trace of the world."""
+    """Writes reports, agent actions and failures to the trace of the world."""
 
     def __init__(self, world: World) -> None:
         self._note = world.note
@@ -101,7 +104,7 @@ class Trace(Observer):
 
 
 def _action(effect: fx.RunAgent) -> str:
-    """An action as a person reads it; a notification with what it carries."""
+    """Format an action for the trace. A notification includes its type, operation and nodes."""
     if effect.operation != "notify":
         return effect.operation
     meta = effect.meta

@@ -1,7 +1,8 @@
-"""Remote nodes in virtual time: a machine with `quorate remote`, and the connections over which managers serve it.
+"""Simulated remote nodes: a machine that runs `quorate remote`, and the connections over which managers control it.
 
-Decided here: nothing about the cluster. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the simulated cluster's
-agents; `RemoteCalls` carries what both sides say, in order and with delay, as long as the machine is plugged in and both processes live.
+This module makes no cluster decisions. `SimulatedRemote` drives `core/remotes/node` as the daemon does, with the agents
+of the simulated cluster. `RemoteCalls` carries the messages of both ends, in order and with a delay, as long as the
+machine is plugged in and both processes are alive. A "call" is one connection.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ from .ground_truth import START_NS, SimulatedMachine, SimulatedProcess
 from .node import SimulatedNode, Surroundings
 
 DELAY_NS = 200_000
-AGAIN_NS = SECOND  # after which a kernel asks for a connection once more
-CONNECT_NS, SILENCE_NS = 2 * SECOND, 5 * SECOND  # as `host/remote/link`
-RESTART_NS = SECOND  # as systemd has it
+AGAIN_NS = SECOND  # the time after which the kernel retries a connection attempt
+CONNECT_NS, SILENCE_NS = 2 * SECOND, 5 * SECOND  # as in `host/remote/link`
+RESTART_NS = SECOND  # the restart delay of systemd
 _NOTHING = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
 
 
 class Company(Surroundings, Protocol):
-    """The simulated cluster, as remote nodes and their connections see it."""
+    """The interface that remote nodes and their connections need from the simulated cluster."""
 
     @property
     def nodes(self) -> Mapping[str, SimulatedNode]: ...
@@ -42,7 +43,7 @@ class Company(Surroundings, Protocol):
 
 
 class SimulatedRemote(SimulatedNode):
-    """A remote node. It has no engine, and `daemon` stands where other nodes have their manager."""
+    """A remote node. It has no engine, and `daemon` takes the place of the manager."""
 
     def __init__(self, machine: SimulatedMachine, cluster: Company) -> None:
         self.machine = machine
@@ -51,13 +52,13 @@ class SimulatedRemote(SimulatedNode):
         self.manager = None
         self.feeder = SimulatedFeeder(
             cluster.world, self, watchdog_ms=0
-        )  # it is never given terms, so it refuses no start
+        )  # it never receives terms, so it refuses no start
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
         self.is_plugged = True
         self._off_ns: int | None = (
-            0  # how long it will be off, once the cluster has let it go; None: only its daemon ends
+            0  # how long it stays off once the cluster has released it; None: only the daemon exits
         )
         self._runs = 0
         self._wall_told = 0
@@ -78,7 +79,7 @@ class SimulatedRemote(SimulatedNode):
             self.around.notify(lambda observer: observer.lost_power(self.name))
 
     def kill_daemon(self) -> None:
-        """kill -9. Services stay, agents become orphans; it is started again."""
+        """Kill the daemon (kill -9) and restart it. Services keep running, and agents become orphans."""
         if self.daemon is not None:
             self._end(self.manager_process)
             self.daemon = None
@@ -86,13 +87,15 @@ class SimulatedRemote(SimulatedNode):
             self._start_daemon_later(RESTART_NS)
 
     def reboot(self, off_ns: int) -> None:
-        """Reboots the machine as its administrator does: the cluster moves the services away first."""
+        """Reboot the machine as its administrator does. The cluster moves the services away first."""
         if self.daemon is not None:
             self._off_ns = off_ns
             self.carry_out(self.daemon.leave())
 
     def stop_daemon(self) -> None:
-        """Stops the daemon as `systemctl stop` does: the cluster moves the services away first, and the machine stays on."""
+        """Stop the daemon as `systemctl stop` does. The cluster moves the services away first, and the machine stays
+        on.
+        """
         if self.daemon is not None and not self.daemon.is_leaving:
             self._off_ns = None
             self.carry_out(self.daemon.leave())
@@ -127,7 +130,7 @@ class SimulatedRemote(SimulatedNode):
         process.timers.clear()
 
     def learns(self, event: ev.Outer) -> None:
-        """What agents and timers tell."""
+        """Pass an event from an agent or a timer to the daemon, and execute its outputs."""
         if self.daemon is None or isinstance(event, ev.FeederReported | ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
             return
         now, wall = self.around.world.now, self.wall
@@ -162,7 +165,10 @@ class SimulatedRemote(SimulatedNode):
         self.set_attribute("score", "master-" + effect.resource.partition(":")[0], score, machine)
 
     def set_attribute(self, purpose: str, name: str, value: str | None, node: str = "") -> None:
-        """Sets an attribute through the connected cluster node; without one it fails. `node` names its owner, if that is another node."""
+        """Set an attribute through the connected cluster node, or do nothing if there is none.
+
+        `node` names the owner of the attribute, if that is another node.
+        """
         host = self.cluster.nodes.get(self.daemon.host) if self.daemon is not None else None
         if host is not None:
             serial, request = self.around.new_request(purpose)
@@ -173,19 +179,19 @@ class SimulatedRemote(SimulatedNode):
 
 
 class RemoteCall(msgspec.Struct, eq=False):
-    """One connection. `run`, `daemon_run`: of the processes at its ends; another run knows nothing of it."""
+    """One connection from a manager to a remote node."""
 
     caller: SimulatedNode
-    far: SimulatedRemote
+    far: SimulatedRemote  # the remote node
     number: int
-    run: int
-    daemon_run: int
-    is_session: bool = False
+    run: int  # the run of the caller's manager; a later run knows nothing of this connection
+    daemon_run: int  # the run of the remote daemon, likewise
+    is_session: bool = False  # this is the connection over which the remote node is controlled
     is_over: bool = False
 
 
 class RemoteCalls:
-    """`perform` takes the effects of managers."""
+    """All connections to remote nodes. `perform` executes the managers' effects on them."""
 
     def __init__(self, cluster: Company) -> None:
         self._cluster = cluster
@@ -200,7 +206,7 @@ class RemoteCalls:
                 self._dial(caller, effect)
             case fx.ToRemote() if present is not None:
                 self._later(present, lambda: self._arrives(present, effect.message))
-            case fx.HangUp() if present is not None:  # after what was said
+            case fx.HangUp() if present is not None:  # after the messages in flight
                 self._later(present, lambda: self._end(present))
             case _:
                 pass
@@ -213,7 +219,7 @@ class RemoteCalls:
         self._cluster.world.after(DELAY_NS, act)
 
     def _dial(self, caller: SimulatedNode, effect: fx.CallRemote, former: int | None = None) -> None:
-        """Opens a connection. `former` is the run of the manager for which a first packet was lost."""
+        """Open a connection. `retry_run` is the run of the manager whose first attempt was lost, if this is a retry."""
         run = caller.manager_process.run
         if former not in (None, run):
             return
@@ -271,7 +277,7 @@ class RemoteCalls:
             self._later(call, lambda: self._hears(call, message))
 
     def _end(self, call: RemoteCall, cause: str = "") -> None:
-        """Ends a connection. `cause` says why the caller loses it; it is "" if the caller has hung up itself."""
+        """Close a connection. `cause` says why the caller loses it, and is "" if the caller closed it."""
         if call.is_over:
             return
         call.is_over = True
@@ -283,12 +289,14 @@ class RemoteCalls:
             call.caller.learns(ev.RemoteLost(node=far.name, call=call.number, cause=cause))
 
     def closed_by(self, end: SimulatedNode) -> None:
-        """A process at one end has died, and its kernel says so."""
+        """Close the connections of a process that has died. Its kernel notifies the other end."""
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
             self._end(call, "the connection was closed")
 
     def fell_silent(self, end: SimulatedNode) -> None:
-        """A machine has lost its power, or its cable: the other end notices it by the silence."""
+        """Time out the connections of a machine that has lost its power or its cable. The other end notices only the
+        silence.
+        """
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
             self._cluster.world.after(SILENCE_NS, lambda call=call: self._silent(call, end))  # type: ignore[misc]
 

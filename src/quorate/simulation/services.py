@@ -1,8 +1,9 @@
-"""Simulated resource agents, and what is true of the services that they handle, whatever the cluster believes.
+"""Simulated resource agents, and the real state of the services that they manage, whatever the cluster believes.
 
-A kind of agent is named by its type (`ocf:simulated:TYPE`). It knows its OCF actions, how long they take, which parameter it cannot do
-without, and whether it can reload. What is true of a service stands in its `RunningService`: its role, the parameters with which it runs,
-whom it was told to follow. Durations and failures can be given from outside (`SimulatedAgents.times`, `SimulatedAgents.failing`).
+A kind of agent is named by its type (`ocf:simulated:TYPE`). It defines its OCF actions, their durations, its required
+parameter, and whether it can reload. The real state of a service is in its `RunningService`: its role, its parameters,
+and the node that it was instructed to follow. A test can override durations and failures (`SimulatedAgents.times`,
+`SimulatedAgents.failing`).
 """
 
 from __future__ import annotations
@@ -24,25 +25,23 @@ METADATA_FENCE = b"""<resource-agent name="fence_sim"><parameters><parameter nam
 
 
 def plain(resource: str) -> str:
-    """The primitive of an instance."""
+    """Return the id of an instance's primitive, without the clone suffix."""
     return resource.partition(":")[0]
 
 
 class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
-    """What a type of simulated agent can do.
+    """The capabilities of one type of simulated agent."""
 
-    `reload`: the action that changes parameters without a restart ("" none, "reload" of OCF 1.0, "reload-agent" of 1.1). `needs`: without
-    this parameter every action ends with "not configured". `ms`: how long its actions take at most. `writes`: the attribute of its node
-    that each monitor sets, "same" for ever to the same value, "new" until the next reboot to another one.
-    """
-
+    # The action that changes parameters without a restart: "" (none), "reload" (OCF 1.0) or "reload-agent" (1.1).
     reload: str = ""
-    needs: str = ""
+    needs: str = ""  # a required parameter; without it every action returns "not configured"
     is_promotable: bool = False
     migrates: bool = False
-    ms: dict[str, int] = {}
+    ms: dict[str, int] = {}  # the longest duration of each action
     always_fails: frozenset[str] = frozenset()  # actions that never succeed
-    is_flaky: bool = False  # it ends as soon as it runs
+    is_flaky: bool = False  # the service dies as soon as it has started
+    # Whether each monitor sets a transient node attribute: "same" always writes the same value, and "new" a different
+    # one each time.
     writes: str = ""
 
     def metadata(self, name: str) -> bytes:
@@ -77,7 +76,7 @@ KINDS: dict[str, AgentKind] = {
     "Counter": AgentKind(writes="new"),
     "remote": AgentKind(
         always_fails=frozenset({"start", "stop", "monitor"})
-    ),  # the stock one, which is not meant to be called
+    ),  # the stock agent, which is not meant to be called
 }
 
 
@@ -92,29 +91,30 @@ class SimulatedResult(msgspec.Struct, frozen=True):
 
 
 class AgentFaults(msgspec.Struct):
-    """The chances, from 0 to 1, that an action of an agent fails or hangs."""
+    """The probabilities, from 0 to 1, that an agent action fails or hangs."""
 
     fail: float = 0.0
     slow: float = 0.0
-    long_starts: bool = False  # a start takes seconds, as of a database
-    stop_ns: int = 0  # how long each stop takes; 0: a moment
+    long_starts: bool = False  # a start takes seconds, as for a database
+    stop_ns: int = 0  # the duration of each stop; 0: a short random time
 
 
 class SimulatedAgents:
-    """The resource agents of a cluster. `outcome` says how an action will end, and `AgentRunner` carries it out."""
+    """The resource agents of a cluster. `outcome` decides how an action will end, and `AgentRunner` executes it."""
 
     def __init__(self, between: Callable[[int, int], int]) -> None:
         self._between = between
         self.times: Callable[[str, fx.RunAgent], int | None] = lambda node, effect: None  # ns
-        self.failing: set[tuple[str, str, str]] = set()  # node, resource, operation; membership only
+        # (node, resource, operation); used for membership tests only
+        self.failing: set[tuple[str, str, str]] = set()
         self.hanging: set[tuple[str, str, str]] = set()
 
     def kind(self, resource: str, agent: str) -> AgentKind:
-        """What the agent can do for this resource; `agent` is the type alone."""
+        """Return the capabilities of this resource's agent. `agent` is the type without class and provider."""
         return kind_of(agent)
 
     def metadata(self, agent: str) -> bytes:
-        """The metadata of an agent, which is named as class[:provider]:type."""
+        """Return the metadata of an agent that is named as class[:provider]:type."""
         kind = agent.rpartition(":")[2]
         return METADATA_FENCE if agent.startswith("stonith") else kind_of(kind).metadata(kind)
 
@@ -123,6 +123,7 @@ class SimulatedAgents:
         return action in self.failing or action in self.hanging
 
     def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
+        """Return the exit code and the duration of an action. `service` is the running service, if there is one."""
         operation = effect.operation
         kind = self.kind(effect.resource, effect.agent)
         ns = self.times(node, effect)
@@ -154,9 +155,7 @@ class SimulatedAgents:
                 return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "notify":
                 return SimulatedResult(OCF_OK, ns)
-            case "reload" | "reload-agent" if (
-                kind.reload
-            ):  # the runner knows by which of the two names the agent has it
+            case "reload" | "reload-agent" if kind.reload:  # the runner knows which of the two names the agent uses
                 return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "migrate_to" | "migrate_from" if kind.migrates:
                 return SimulatedResult(OCF_OK if life is not None else OCF_ERROR, ns)
@@ -164,7 +163,7 @@ class SimulatedAgents:
 
 
 def hear(life: RunningService, node: str, meta: dict[str, str]) -> None:
-    """A notification, with what it carried: a replica follows whom the others promoted."""
+    """Apply a notification to a service: after a promotion, a replica follows the promoted node."""
     if meta.get("notify_type") == "post" and meta.get("notify_operation") == "promote":
         promoted = (meta.get("notify_promote_uname") or "").split()
         if promoted and node not in promoted:
@@ -172,6 +171,6 @@ def hear(life: RunningService, node: str, meta: dict[str, str]) -> None:
 
 
 def whom_to_follow(node: str, meta: dict[str, str]) -> str:
-    """What a replica that starts is told of who is promoted."""
+    """Return the promoted node that a starting replica should follow, or "" if there is none."""
     promoted = (meta.get("notify_promoted_uname") or "").split()
     return promoted[0] if promoted and node not in promoted else ""

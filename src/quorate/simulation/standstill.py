@@ -1,8 +1,8 @@
-"""Nobody stands still: a member to which nothing can be said is no member for long.
+"""Check that the cluster never stalls: a member that cannot receive messages must soon leave the view.
 
-Watched from outside, about once a second. A node has something to say, or has not heard all, or what it has heard is not confirmed yet,
-and nothing moves there for more than two tokens. By then whoever does not answer must have left the view. Processes that somebody has
-stopped, and a line that is made slow, do not count.
+The check polls from outside. It fails if a node has messages to send, to receive or to commit, and makes no progress
+for more than two token timeouts. By then an unresponsive member must have left the view. The check is suspended while a
+fault has stopped a process or slowed down a link.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from .world import Violation
 
 LOOK_NS = 500 * MILLISECOND
 TOKENS = 2
-SLACK_NS = SECOND  # for the agreement on the next view, and the disks
+SLACK_NS = SECOND  # time to agree on the next view and to write to the disks
 
 
 class _Place(msgspec.Struct):
-    """Where a node stood when it last moved."""
+    """The state of a node when it last made progress."""
 
     at: tuple[object, ...]
     since: int
 
 
 class Standstill:
-    """`watch` begins it."""
+    """The stall checker. `watch` starts it."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
@@ -62,7 +62,7 @@ class Standstill:
 
 
 def _is_any_stopped(cluster: SimulatedCluster, now: int) -> bool:
-    """Whether somebody has stopped a process of a node."""
+    """Return whether a fault has suspended a process on any node."""
     for node in cluster.nodes.values():
         if node.engine_process.stopped_until > now or node.manager_process.stopped_until > now:
             return True

@@ -1,6 +1,6 @@
-"""The power and the processes of a simulated node, which start, end and stand still as under the real supervisor.
+"""The power and the processes of a simulated node. The processes start, exit and hang as under the real supervisor.
 
-`SimulatedNode` adds what the manager's process does, and its subclasses in `engines` add the engine.
+`SimulatedNode` adds the behaviour of the manager process, and its subclasses in `engines` add the engine.
 """
 
 from __future__ import annotations
@@ -19,21 +19,23 @@ from .agent_runner import AgentSurroundings
 from .ground_truth import MANAGER_FAILURES_MAX, START_NS, SimulatedMachine, SimulatedProcess
 
 STALL_NS = 10 * SECOND  # manager_stall_ms
-NEXT_ENGINE_NS = 50 * MILLISECOND  # until an engine that waits has taken over
+NEXT_ENGINE_NS = 50 * MILLISECOND  # the time until a waiting replacement engine has taken over
 
 
 class SupervisorSurroundings(AgentSurroundings, Protocol):
-    """What the processes of a node need of their cluster."""
+    """The interface that the processes of a node need from their cluster."""
 
     def refuse(self, node: str) -> None: ...
 
 
 class SimulatedSupervisor:
-    """Starts the engine and the manager of one machine, and starts them again. The faults call its methods for power and processes."""
+    """Starts and restarts the engine and the manager of one machine. Faults call its methods to control power and
+    processes.
+    """
 
-    unplugged = False  # it does not boot
+    unplugged = False  # an unplugged machine does not boot
     _manager_incarnation = 0
-    _stalled = 0  # the run of the manager that the engine holds for absent because of its stamp
+    _stalled = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
 
     def __init__(
         self, machine: SimulatedMachine, around: SupervisorSurroundings, manager: ManagerConfiguration
@@ -45,11 +47,11 @@ class SimulatedSupervisor:
         self.engine_process = SimulatedProcess()
         self.manager_process = SimulatedProcess()
         self.departed = False
-        self.gave_up = False  # the supervisor: a manager that fails again and again
+        self.gave_up = False  # the supervisor has given up on a manager that keeps failing
         self.runs_engine = manager.engine
         self._wanted: fx.SwitchEngine | None = None
-        self.lacks_engines: set[str] = set()  # that cannot start here
-        self.slow_engines: dict[str, int] = {}  # ns that pass until one runs to which all change
+        self.lacks_engines: set[str] = set()  # engines that cannot start here
+        self.slow_engines: dict[str, int] = {}  # engine -> its start delay in ns during an engine switch
         self._engine_ready_at = 0
 
     @property
@@ -66,18 +68,18 @@ class SimulatedSupervisor:
 
     @property
     def now(self) -> int:
-        """The node's BOOTTIME. It is the world's time, unless the clock has stood still in a pause."""
+        """The node's BOOTTIME. It equals simulation time, unless the clock was stopped during a pause."""
         machine, now = self.machine, self.around.world.now
         return machine.clock(now) if machine.clock_lag else now
 
     @property
     def is_paused(self) -> bool:
-        """Whether the whole machine stands still. Then none of its processes can be killed."""
+        """Whether the whole machine is paused. Then none of its processes can be killed."""
         return self.around.world.now < self.machine.paused_until
 
     @property
     def takes_heartbeats(self) -> bool:
-        """Whether a process has the port of the heartbeats, though it may stand still; else the kernel refuses them."""
+        """Whether a process, even a suspended one, holds the heartbeat port. Otherwise the kernel refuses heartbeats."""
         return self.engine_process.alive
 
     def boot(self) -> None:
@@ -87,7 +89,7 @@ class SimulatedSupervisor:
         self._start_software()
 
     def start_software(self) -> None:
-        """Starts the cluster's processes again on a machine that has stayed on. Its services may still run."""
+        """Restart the cluster processes on a machine that has stayed on. Its services may still be running."""
         if self.machine.is_on and (self.departed or self.gave_up) and not self.is_removed:
             for process in self.processes.values():
                 process.forget_failures()
@@ -95,7 +97,7 @@ class SimulatedSupervisor:
 
     @property
     def is_removed(self) -> bool:
-        """Whether its own files say that it is no node of the cluster any more.
+        """Whether the node's own files say that it was removed from the cluster.
 
         Then none of its processes starts (`host/kept_settings`).
         """
@@ -126,8 +128,10 @@ class SimulatedSupervisor:
             self.around.notify(lambda observer: observer.lost_power(self.name))
 
     def kill_manager(self) -> None:
-        """kill -9: services stay, agents become orphans until the next run ends them; the supervisor starts it
-        again."""
+        """Kill the manager (kill -9). The supervisor restarts it.
+
+        Services keep running. Agents become orphans until the next manager kills them.
+        """
         if not self.manager_process.alive or self.is_paused:
             return
         self._end(self.manager_process)
@@ -149,7 +153,7 @@ class SimulatedSupervisor:
         return agreed.engine if agreed is not None else self.manager_configuration.engine
 
     def _give_up(self) -> None:
-        """The supervisor ends the engine and itself. What runs is left running: the others must fence this node."""
+        """Stop the engine and the supervisor. Services keep running, so the other nodes must fence this one."""
         self.gave_up = True
         self._to_engine(engine_ev.StopRequested(cause="the manager fails again and again"))
         self._end(self.engine_process)
@@ -167,7 +171,7 @@ class SimulatedSupervisor:
         self.around.world.after(pause, lambda: self._restart_engine(boot))
 
     def replace_engine(self) -> None:
-        """Replaces the engine as `quorate reload` does: the next one is ready when the former one says good-bye."""
+        """Replace the engine as `quorate reload` does. The new engine is ready when the old one leaves."""
         if not self.engine_process.alive:
             return
         self._to_engine(engine_ev.StopRequested(cause="replaced"))
@@ -177,7 +181,7 @@ class SimulatedSupervisor:
         self.around.world.after(NEXT_ENGINE_NS, lambda: self._restart_engine(boot))
 
     def replace_manager(self) -> None:
-        """Replaces the manager as `quorate reload` does."""
+        """Replace the manager as `quorate reload` does."""
         if not self.manager_process.alive:
             return
         self._end(self.manager_process)
@@ -187,8 +191,11 @@ class SimulatedSupervisor:
         self.around.world.after(START_NS, lambda: self._start_manager(boot))
 
     def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
-        """SIGSTOP for `duration`, then SIGCONT. A manager whose stamp goes stale is reported absent by the engine and
-        killed by the supervisor, unless that stands still too; one that cannot be killed is found alive when it wakes."""
+        """Send SIGSTOP to `which` ("engine", "manager" or "both"), and SIGCONT after `duration`.
+
+        If the manager's liveness timestamp goes stale, the engine reports it absent and the supervisor kills it, unless
+        they are suspended too. A manager that cannot be killed is found alive when it resumes.
+        """
         until = self.around.world.now + duration
         for name, process in self.processes.items():
             if which in (name, "both") and process.alive:
@@ -214,7 +221,7 @@ class SimulatedSupervisor:
             self._hang_up()
 
     def wake(self, process: SimulatedProcess) -> None:
-        """SIGCONT before its time."""
+        """Send SIGCONT early."""
         self._wake(process, process.run)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
@@ -230,7 +237,10 @@ class SimulatedSupervisor:
                 action()
 
     def _switch_engine(self, wanted: fx.SwitchEngine, run: int) -> None:
-        """The same program under another name. The last word counts, and a change ends with the manager that knows of it (`run`)."""
+        """Switch to the requested engine. In the simulation that is the same program under another name.
+
+        Only the latest request counts, and a request is void once the manager that made it (`run`) has exited.
+        """
         is_known = self.manager_process.run == run and self.manager_process.alive
         if wanted is self._wanted and is_known and self.runs_engine != wanted.engine:
             self._change_engine(wanted.engine)
@@ -245,7 +255,7 @@ class SimulatedSupervisor:
     def _restart_engine(self, boot: int) -> None:
         is_here = self.machine.is_on and self.machine.boot == boot and not self.departed and not self.gave_up
         if self.around.world.now < self._engine_ready_at:
-            return  # it is asked again then
+            return  # another call is scheduled for that time
         if is_here and not self.engine_process.alive and self.runs_engine not in self.lacks_engines:
             self._start_engine()
             if self.manager is not None:
@@ -267,7 +277,7 @@ class SimulatedSupervisor:
         raise NotImplementedError
 
     def _start_engine(self) -> None:
-        """Starts the engine's process. A subclass starts the engine in it."""
+        """Start the engine's process. A subclass starts the engine in it."""
         process = self.engine_process
         process.run += 1
         process.alive = True
@@ -280,7 +290,7 @@ class SimulatedSupervisor:
         raise NotImplementedError
 
     def _guarded(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
-        """Run now, or when the process wakes, or never if it is dead."""
+        """Run `action` now, or when the process resumes, or never if the process is dead."""
         if not process.alive:
             return
         if process.stopped_until > self.around.world.now:

@@ -1,6 +1,8 @@
-"""The updaters of a simulated cluster's machines: `core/update/updater` with simulated tasks, driven as `host/update` drives it.
+"""The software updaters of a simulated cluster: `core/update/updater` with simulated tasks, driven as `host/update`
+drives it.
 
-Decided here: nothing about a run. A machine's job is on its disk, so it outlives the power; the updater's memory does not.
+This module makes no decisions about a rolling update. A machine's update job is on its disk and survives a power loss.
+The updater's memory does not.
 """
 
 from __future__ import annotations
@@ -23,10 +25,10 @@ CLIENT = 3
 
 
 class Doings:
-    """What tasks come to. By itself all goes well, with one package and without a reboot."""
+    """The duration and the result of update tasks. By default every task succeeds, with one package and no reboot."""
 
     def task_begins(self, node: str, task: Task, job: UpdateJob) -> None:
-        """Whoever judges raises `Violation`."""
+        """Called when a task begins. A subclass that checks rules raises `Violation` here."""
 
     def takes_ns(self, node: str, task: Task) -> int:
         return 10 * SECOND if task in (Task.INSTALL, Task.REBOOT) else LOOK_NS
@@ -36,7 +38,7 @@ class Doings:
 
 
 class SimulatedUpdater:
-    """The updater of one machine. It runs whenever its machine is on, until `end`."""
+    """The updater of one machine. It runs whenever its machine is on, until `end` is called."""
 
     def __init__(self, cluster: SimulatedCluster, place: SimulatedNode, doings: Doings) -> None:
         self._cluster, self._place, self._doings = cluster, place, doings
@@ -51,11 +53,11 @@ class SimulatedUpdater:
         self._is_over = True
 
     def kill(self) -> None:
-        """Kills the updater with all that it has started. systemd starts it again."""
+        """Kill the updater with all its children. systemd restarts it."""
         self.updater = None
 
     def _manager(self) -> tuple[SimulatedNode, Manager] | None:
-        """The manager that answers on this machine, with its node."""
+        """Return the manager that serves this machine, with its node, or None if none responds."""
         place: SimulatedNode | None = self._place
         if isinstance(place, SimulatedRemote):
             place = (
@@ -94,6 +96,7 @@ class SimulatedUpdater:
             self._tell(*asked, updater, seen)
 
     def _tell(self, host: SimulatedNode, manager: Manager, updater: Updater, seen: ClusterWord) -> None:
+        """Publish the updater's status in a private node attribute, if it has changed."""
         word, name = updater.word(seen), self._place.name
         text = None if word is None else word.text
         if manager.situation.synced and known_attribute(manager.state.cib, name, WORD) != text:
@@ -126,7 +129,7 @@ class SimulatedUpdater:
             self._cluster.world.after(self._doings.takes_ns(name, task), done)
 
     def _leave(self, then: Callable[[], None], boot: int | None = None) -> None:
-        """Stops the cluster's software as `systemctl stop` does: it returns when the node has left."""
+        """Stop the cluster software as `systemctl stop` does, and call `then` when the node has left."""
         place = self._place
         boot = place.machine.boot if boot is None else boot
         if not place.machine.is_on or boot != place.machine.boot:
@@ -141,7 +144,7 @@ class SimulatedUpdater:
         self._cluster.world.after(LOOK_NS, lambda: self._leave(then, boot))
 
     def _join(self, updater: Updater) -> None:
-        """Starts the cluster's software as `systemctl start` does: after a stop that is under way."""
+        """Start the cluster software as `systemctl start` does, which waits for a stop that is in progress."""
         place = self._place
         if not self._is_alive(updater):
             return
@@ -162,6 +165,6 @@ class SimulatedUpdater:
 
 
 def updates_of(cluster: SimulatedCluster) -> Updates | None:
-    """The updates, as a member has them that may act on them."""
+    """Return the state of the updates from a member that may act on them."""
     managers = (node.manager for node in cluster.nodes.values() if node.manager is not None)
     return next((manager.updating.updates for manager in managers if manager.updating.stands), None)

@@ -1,8 +1,8 @@
-"""Virtual time, seeded chance, and computers that can be paused and crash.
+"""The core of the simulator: virtual time, seeded randomness, and computers that can be paused and crashed.
 
-Decided here: what happens when. A seed and the code give the whole run: all chance comes from named streams derived
-from the seed, ties are broken by the order of asking, and nothing depends on hashes or addresses. `World.digest` sums
-up the trace, so that two runs can be compared by one number.
+This module decides the order of all events. The seed and the code determine the whole run: all randomness comes from
+named streams that are derived from the seed, ties are broken by the order of scheduling, and nothing depends on hashes
+or addresses. `World.digest` is a checksum of the trace, so that one number compares two runs.
 """
 
 from __future__ import annotations
@@ -17,11 +17,14 @@ from collections.abc import Callable
 Action = Callable[[], None]
 
 TRACE_LINES = 4000
-BACKLOG_MAX = 400  # what a paused computer's socket buffers hold
+BACKLOG_MAX = 400  # the number of datagrams that the socket buffers of a paused computer hold
 
 
 class Violation(AssertionError):
-    """A rule is broken. `code` names the rule, and `seen` says what happened. The group layer's rules have a sentence in place of both."""
+    """A broken invariant. `code` names the rule, and `detail` says what happened.
+
+    The checkers of the group layer pass one sentence instead of both.
+    """
 
     def __init__(self, code: str, seen: str = "") -> None:
         super().__init__(f"{code}: {seen}" if seen else code)
@@ -29,7 +32,9 @@ class Violation(AssertionError):
 
 
 def violation_of(error: Exception) -> str:
-    """The text for an error that has ended a run. An error that is no `Violation` is a bug, and is told with its place."""
+    """Format the error that has ended a run. An error that is not a `Violation` is a bug, so its source location is
+    included.
+    """
     if isinstance(error, Violation):
         return str(error)
     place = traceback.extract_tb(error.__traceback__)[-1]
@@ -37,7 +42,7 @@ def violation_of(error: Exception) -> str:
 
 
 class World:
-    """The clock (nanoseconds), the queue of what will happen, and the trace of what did."""
+    """The virtual clock (in nanoseconds), the queue of scheduled actions, and the trace of what has happened."""
 
     def __init__(self, seed: int | str) -> None:
         self.seed = seed
@@ -45,26 +50,27 @@ class World:
         self.steps = 0
         self.digest = 0
         self.trace: deque[str] = deque(maxlen=TRACE_LINES)
-        self.births: dict[int, int] = {}  # random identities handed out -> which life of its computer
+        # random incarnation id -> the life of its computer in which it was issued
+        self.births: dict[int, int] = {}
         self._queue: list[tuple[int, int, Action]] = []
         self._order = 0
-        self._cancelled: set[int] = set()  # membership only
+        self._cancelled: set[int] = set()  # used for membership tests only
         self._streams: list[tuple[str, random.Random]] = []
 
     def stream(self, name: str) -> random.Random:
-        """A source of chance of its own, so that one concern's draws do not shift another's."""
+        """Return a separate random generator, so that the draws of one component do not shift those of another."""
         source = random.Random(f"{self.seed}/{name}")
         self._streams.append((name, source))
         return source
 
     def reseed(self, seed: int | str) -> None:
-        """All chance from here on follows from another seed; what was planned stays."""
+        """Derive all further randomness from another seed. Actions that are already scheduled stay."""
         self.seed = seed
         for name, source in self._streams:
             source.seed(f"{seed}/{name}")
 
     def at(self, when: int, action: Action) -> int:
-        """Plans an action; the number returned cancels it."""
+        """Schedule an action, and return a handle for `cancel`."""
         self._order += 1
         heapq.heappush(self._queue, (max(when, self.now), self._order, action))
         return self._order
@@ -78,7 +84,7 @@ class World:
         self._cancelled.add(handle)
 
     def step(self, until: int | None = None) -> bool:
-        """Does the next thing planned, if there is one (not later than `until`)."""
+        """Run the next scheduled action, unless it is later than `until`. Return whether one was run."""
         while self._queue:
             when, order, action = self._queue[0]
             if until is not None and when > until:
@@ -94,7 +100,7 @@ class World:
         return False
 
     def run_until(self, when: int) -> None:
-        queue, cancelled = self._queue, self._cancelled  # as `step`, without its calls: most of a run passes here
+        queue, cancelled = self._queue, self._cancelled  # `step`, inlined: a run spends most of its time here
         while queue and queue[0][0] <= when:
             at, order, action = heapq.heappop(queue)
             if order in cancelled:
@@ -106,19 +112,18 @@ class World:
         self.now = max(self.now, when)
 
     def note(self, who: object, what: str) -> None:
-        """One line of the trace."""
+        """Append one line to the trace."""
         line = f"{self.now / 1e6:10.3f} {who} {what}"
         self.trace.append(line)
         self.digest = zlib.crc32(line.encode(), self.digest)
 
 
 class Computer:
-    """A machine in the world: it is on or off, running or paused. Things happen to it through `receive` and named
-    timers.
+    """A simulated machine that is on or off, and running or paused. Events reach it through `receive` and named timers.
 
-    Paused, it keeps what arrives (up to BACKLOG_MAX, the rest is lost, like datagrams in a full buffer); when it wakes
-    it gets that first, then its overdue timers, all at the moment of waking. A crash forgets everything; `life` grows
-    with each start.
+    While it is paused, it buffers what arrives. Datagrams beyond BACKLOG_MAX are lost, as in a full socket buffer. When
+    it resumes, it handles the buffered events first and then its overdue timers, all at that moment. A crash discards
+    everything. `life` counts the starts.
     """
 
     def __init__(self, world: World, name: str) -> None:
@@ -161,7 +166,10 @@ class Computer:
                 action()
 
     def receive(self, action: Action, *, may_be_lost: bool = False) -> None:
-        """Something arrives now. What `may_be_lost` (a datagram) is, when the buffers of a paused computer are full."""
+        """Handle an event that arrives now.
+
+        If it `may_be_lost` (a datagram), it is dropped when the buffers of a paused computer are full.
+        """
         if not self.is_on:
             return
         if self.is_paused:

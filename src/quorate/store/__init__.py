@@ -1,1 +1,4 @@
-"""The process `store` of a node: values on which two nodes agree, on a disk of its own (`core/store` decides)."""
+"""The `store` process of a node: a key-value store that two nodes replicate, each on its own disk.
+
+This package does the I/O. The decisions are made in `core/store`.
+"""

@@ -1,7 +1,8 @@
-"""Whether ACLs restrict a member of haclient. Only the manager knows, so the store asks it.
+"""Track whether ACLs restrict the members of the group haclient. Only the manager knows that, so the store asks it.
 
-The manager is asked for each request of a member, so a change of `enable-acl` counts at once. While it does not answer, its last answer
-of this boot holds: claims keep working while the manager or the store is restarted. That answer is kept current by a subscription.
+The manager is asked for each request of a member, so a change of `enable-acl` takes effect at once. While the manager
+does not answer, its last answer in this boot applies, so claims (named locks) keep working while the manager or the
+store restarts. A subscription keeps that answer current.
 """
 
 from __future__ import annotations
@@ -23,11 +24,9 @@ from quorate.model.reports import ExitCode
 
 FILE_NAME = "store.acls"  # in the run directory
 ANSWER_SECONDS = 1.0
-POLL_SECONDS = 5.0  # a rule with dates can switch ACLs on without any change of the CIB
+POLL_SECONDS = 5.0  # a date-based rule can enable ACLs without any change of the CIB
 RETRY_SECONDS = 0.5
-DENIAL_NS = (
-    500 * MILLISECOND
-)  # for so long a denial is repeated without asking, so that restricted users cannot keep the manager busy
+DENIAL_NS = 500 * MILLISECOND  # a denial is reused for this long, so that restricted users cannot keep the manager busy
 _ON, _OFF = b"on", b"off"
 # The manager refuses this request exactly when ACLs restrict the user, and does not answer it before the node has joined the cluster.
 _PROBE = protocol.FenceDevices(serial=1, user="quorate-store", client="store")
@@ -35,7 +34,7 @@ _NO_ANSWER = (OSError, EOFError, ValueError, msgspec.MsgspecError)
 
 
 class AclState:
-    """Follows `enable-acl`. `is_enabled` is None until a manager has answered in this boot."""
+    """Tracks `enable-acl`. `is_enabled` is None until a manager has answered in this boot."""
 
     def __init__(self, manager: Path, run: Path) -> None:
         self._manager, self._file = manager, run / FILE_NAME
@@ -85,7 +84,7 @@ class AclState:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _refresh(self) -> None:
-        """Ask the manager, unless a question that began after this call has been answered meanwhile."""
+        """Ask the manager, unless a query that began after this call has been answered meanwhile."""
         called_at = clock.now()
         async with self._lock:
             if self._asked_at > called_at:
@@ -105,7 +104,8 @@ class AclState:
         self.is_enabled = is_enabled
         if is_enabled:
             self._switched_on.set()
-        with contextlib.suppress(OSError):  # without the file, the next process denies until the manager has answered
+        # without the file, the next process denies access until the manager has answered
+        with contextlib.suppress(OSError):
             self._file.unlink(missing_ok=True)
             run_reserve.write(self._file, _ON if is_enabled else _OFF, 0o600)
 

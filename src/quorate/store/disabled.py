@@ -1,7 +1,8 @@
-"""The store's process on a node whose store is disabled: it runs `core/store/disabled`, and reports the fault to the manager.
+"""The store process on a node whose store was disabled after a fault. It runs `core/store/disabled`, and reports the
+fault to the manager.
 
-It opens none of the store's files and never exits by itself. The error may be in code that it shares with the working store, so each of
-its tasks is retried alone, and the others go on.
+It opens none of the store's files and never exits by itself. The bug may be in code that it shares with the working
+store, so each task is retried separately while the others keep running.
 """
 
 from __future__ import annotations
@@ -29,10 +30,12 @@ RETRY_SECONDS = 1.0
 
 
 class DisabledService(StoreService):
+    """The service that runs in place of a failed store."""
+
     async def stand_in(self, fault: StoreFault) -> None:
-        """Run in place of the store that has failed, until cancelled."""
+        """Run in place of the failed store until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
-        self._write_mark(None)  # the other node may go on as soon as it hears from this one
+        self._write_mark(None)  # the other node may continue alone as soon as it hears from this one
         self._store = DisabledStore(self._node, self._other, clock.boot_id(), fault.disk, fault.crew, clock.now())
         reporter = FaultReporter(self._where.manager_socket, self._node, self._other, fault.cause)
         await asyncio.gather(*map(_retry, (self._serve_programs, self._take_part, self._pass_time, reporter.run)))
@@ -40,7 +43,7 @@ class DisabledService(StoreService):
     async def _serve_programs(self) -> None:
         acls = AclState(
             self._where.manager_socket, self._where.run
-        )  # it is asked for each request; there are no watches to end
+        )  # it is queried for each request; there are no watches to close
         self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member)
         self._programs.because = say("store.disabled")
         async with self._listening():
@@ -59,12 +62,12 @@ class DisabledService(StoreService):
                 self._programs.answer(effect.number, effect.answer)
 
     def disable(self, error: BaseException) -> None:
-        """Only log the error, because the store is disabled already."""
+        """Only log the error, because the store is already disabled."""
         traceback.print_exception(error)
 
 
 async def _retry(task: Callable[[], Awaitable[None]]) -> None:
-    """Run a task again whenever it raises. Its first error is logged."""
+    """Run a task again whenever it raises. Only its first error is logged."""
     is_logged = False
     while True:
         try:

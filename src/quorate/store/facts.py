@@ -1,8 +1,11 @@
-"""What the store must know of the cluster, asked of this node's manager: which boot of the other node is off, and whether this side may
-take over. Also what the manager is told of the store.
+"""Exchange facts between the store and the manager of its node.
 
-Off means that the power was cut or the machine was reset, by the word of a fence device or of a person. Devices that only take a disk or a
-network port away say nothing about the memory of the node, and do not count. Neither does a lapse.
+From the manager, the store learns which boot of the other node is off, and whether this partition may take over. To the
+manager, it reports what this node has "won": the claims and keys that it holds in the store.
+
+"Off" means that a fence device or an operator has confirmed a power cut or a reset. A device that only takes away a
+disk or a network port says nothing about the node's memory, and does not count. Neither does the expiry of a watchdog
+wait.
 """
 
 from __future__ import annotations
@@ -30,24 +33,27 @@ from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-# What the managers are told of the store: attributes of this node for keys that it has won there, such as `service-main-leader` for
-# Patroni's `/service/main/leader`.
-# A rule of the cluster can ask for them: so an address follows a primary that no agent of the cluster runs. Which of them there are is
-# kept in a private attribute, so that the next process deletes those whose keys have gone meanwhile.
+# The keys that this node has won are published as node attributes, such as `service-main-leader` for Patroni's
+# `/service/main/leader`. Rules can refer to them, so a virtual IP can follow a primary that no cluster agent manages. A
+# private attribute lists the published names, so that the next process can delete those whose keys have disappeared
+# meanwhile.
 
 
 KEPT = "#store-shown"
 SHOWN_MAX = 10
 VALUE = "1"
-_READ_BY_THE_CLUSTER = ("fail-count-", "last-failure-", "master-")  # attributes that begin so mean something else to it
+# these prefixes have another meaning to the cluster
+_READ_BY_THE_CLUSTER = ("fail-count-", "last-failure-", "master-")
 
 Get = Callable[[str], Awaitable[str]]
-Set = Callable[[str, str | None], Awaitable[bool]]  # whether it was done; None deletes
+Set = Callable[[str, str | None], Awaitable[bool]]  # returns whether it succeeded; None deletes the attribute
 
 
 def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
-    """What this node has won, why its store stays closed, and the keys of programs. None: this is not known yet, and what the managers were
-    told before still holds."""
+    """Return what this node has won (or why its store stays closed), and the keys that its programs have won.
+
+    Return None if that is not known yet. The last report to the managers then remains valid.
+    """
     why, table = store.why_not(), store.log.table
     if not store.is_readable and not store.closed:
         return None
@@ -56,8 +62,11 @@ def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
 
 
 def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
-    """The names of the attributes for keys. Only for keys with two parts at least: an attribute such as `standby` is an order to the
-    cluster. If there are many, the leaders' come first."""
+    """Return the attribute names for these keys.
+
+    Only keys with at least two parts are published, because an attribute such as `standby` is an instruction to the
+    cluster. If there are too many, the leader keys come first.
+    """
     parts = (
         [part for part in key.split(b"/") if part]
         for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key))
@@ -68,17 +77,18 @@ def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
 
 
 class ShownKeys:
-    """Shows keys of the store as attributes of this node. `wanted`: names of the attributes that should be there; None: not known yet."""
+    """Publishes keys of the store as attributes of this node."""
 
     def __init__(self) -> None:
-        self.wanted: frozenset[str] | None = None
+        self.wanted: frozenset[str] | None = None  # the attributes that should exist; None: not known yet
         self._there: frozenset[str] | None = None
 
     def forget(self) -> None:
-        """Forget which attributes are there: another manager answers, who may know more or less."""
+        """Forget which attributes exist, because a new manager may know more or fewer of them."""
         self._there = None
 
     async def tell(self, get: Get, set_: Set) -> None:
+        """Set and delete attributes until they match `desired`."""
         if self.wanted is None:
             return
         if self._there is None:
@@ -87,15 +97,19 @@ class ShownKeys:
         if there == wanted:
             return
         if not there >= wanted and not await set_(KEPT, " ".join(sorted(there | wanted))):
-            return  # it is tried again
+            return  # retried in the next call
         done = [await set_(name, VALUE if name in wanted else None) for name in sorted(there ^ wanted)]
         if all(done) and await set_(KEPT, " ".join(sorted(wanted)) or None):
             self._there = wanted
 
 
 def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
-    """The manager's reason why the store has to wait while the other node is away; people are told it with each refusal. `is_off`: as the
-    store counts it. `is_maintenance`: the whole cluster is in this mode. None: the manager has no reason."""
+    """Return the manager's reason why the store must wait while the other node is offline, or None if it has none.
+
+    Users see this reason with each refusal.
+    `is_off` says whether the store considers the other node off.
+    `is_maintenance` says whether the whole cluster is in maintenance mode.
+    """
     presence = next((node.presence for node in status.nodes if node.name == other), "")
     if presence == "lost" and is_maintenance:
         return say("store.unfenced-in-maintenance", node=other)
@@ -112,17 +126,20 @@ def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_mainten
 
 
 CLIENT = "store"
-LOOK_SECONDS = 5.0  # at the latest; a change is told at once
-SOON_SECONDS = 0.5  # while a node is away
+LOOK_SECONDS = 5.0  # the longest interval; a change is notified at once
+SOON_SECONDS = 0.5  # the interval while a node is offline
 ANSWER_SECONDS = 10.0
-MAINTENANCE_NS = 3 * SECOND  # between two looks at the configuration
-WON_DELAY_MS = 500  # so often at most does the manager's log get what this node has won
+MAINTENANCE_NS = 3 * SECOND  # the interval between two reads of the configuration
+WON_DELAY_MS = 500  # what this node has won is written to the manager's log at most this often
 
 
 def known(
     status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]
 ) -> ManagerKnows:
-    """What the manager's status says of the other node. `is_power`: whether a fencing has cut the power or reset the machine."""
+    """Return what the manager's status says about the other node.
+
+    `is_power` returns whether a fencing has cut the power or reset the machine.
+    """
     node = next((node for node in status.nodes if node.name == other), None)
     if node is None or not status.configuration_synced:
         return ManagerKnows(boot=node.boot_id if node is not None else "")
@@ -133,7 +150,7 @@ def known(
 
 
 def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRecord]:
-    """The fencings that may have ended the newest boot of the other node."""
+    """Return the successful fencing operations that may have ended the newest boot of the other node."""
     down = {node.boot_id for node in status.nodes if node.name == other and node.presence == "down"}
     done = (
         fence for fence in status.fences if fence.target == other and fence.boot_id in down and fence.state == "success"
@@ -142,8 +159,11 @@ def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRec
 
 
 def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
-    """The agents of the level that has fenced. The record names one device of it. Where several levels have this device, it may have been
-    each of them. Of a device that is not there (any more), nothing is known."""
+    """Return the agents of each fencing level that may have performed this fencing.
+
+    The record names only one device, and several levels may contain it. A device that is no longer configured is left
+    out.
+    """
     agents = {device.id: device.agent for device in read_devices(cib)}
     levels = [
         level for level in topology(cib, fence.target, node_attributes(cib, fence.target)) if fence.device in level
@@ -152,26 +172,32 @@ def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
 
 
 class Follower:
-    """Follows the manager's status for the store. `tell` gets each new state of what is known, and once that this node leaves. Runs until
-    cancelled; without a manager, what was known stays. `because`: what holds the store up, if it waits."""
+    """Follows the manager's status for the store, until cancelled.
+
+    `notify` receives each new `ManagerKnows`, and `StoreLeaves` once when this node leaves. While there is no manager,
+    the last known state remains.
+    """
 
     def __init__(self, socket: Path, other: str, tell: Callable[[ManagerKnows | StoreLeaves], None]) -> None:
         self._socket, self._other, self._tell = socket, other, tell
         self._serial = 0
-        self._power: dict[str, bool] = {}  # by the id of a fencing: whether it has cut the power
+        self._power: dict[str, bool] = {}  # fencing id -> whether it has cut the power
         self._changed = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
-        self._won: won.Won | None = None  # not known yet: what the managers have still holds
+        self._won: won.Won | None = None  # None: not known yet, so the managers' value remains valid
         self._told_won = ""
         self._shown = ShownKeys()
-        self.because: Sentence | None = None
+        self.because: Sentence | None = None  # the reason why the store waits, if it does
         self._maintenance: tuple[int, bool] | None = (
-            None  # when it was asked for, and whether the cluster is in this mode
+            None  # the time of the last query, and whether maintenance mode was on
         )
 
     def set_won(self, found: won.Won, keys: Iterable[bytes] = ()) -> None:
-        """What this node has won in the store: the managers count it when both sides may fence. `keys`: those of programs, for rules."""
+        """Set what this node has won in the store. The managers take it into account when both partitions may fence.
+
+        `keys` are the keys that programs have won, which are published for rules.
+        """
         shown = attribute_names(keys)
         if (found, shown) != (self._won, self._shown.wanted):
             self._won, self._shown.wanted = found, shown
@@ -188,7 +214,7 @@ class Follower:
             try:
                 await self._follow(writer, reading)
             except (OSError, TimeoutError, EOFError):
-                pass  # the manager is started again
+                pass  # the manager is restarting
             finally:
                 reading.cancel()
                 writer.close()
@@ -203,7 +229,7 @@ class Follower:
                     self._changed.set()
                 else:
                     self._answers.put_nowait(answer)
-        finally:  # who waits is told at once: the next manager may know more
+        finally:  # wake the waiters at once: the next manager may know more
             self._changed.set()
             self._answers.put_nowait(None)
 
@@ -239,8 +265,11 @@ class Follower:
                 pass
 
     async def _is_maintenance(self, writer: asyncio.StreamWriter, status: protocol.StatusReply) -> bool:
-        """Whether the cluster is in maintenance mode. Asked for only when the other node has been lost for a while and nobody fences it:
-        the manager has better things to do then."""
+        """Return whether the cluster is in maintenance mode.
+
+        To spare the manager during a failover, this is queried only when the other node has been lost for a while and
+        no fencing is pending.
+        """
         is_lost = any(node.name == self._other and node.presence == "lost" for node in status.nodes)
         if not is_lost or any(fence.state == "pending" for fence in status.fences):
             self._maintenance = None
@@ -253,7 +282,7 @@ class Follower:
         return is_on
 
     async def _cib(self, writer: asyncio.StreamWriter) -> Cib | None:
-        """Ask the manager for the CIB. None: it cannot be read now."""
+        """Query the manager for the CIB. Return None if it cannot be read now."""
         reply = await self._ask(writer, protocol.CibQuery(serial=self._next(), user="", client=CLIENT))
         if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
@@ -263,11 +292,14 @@ class Follower:
             return None
 
     async def _leaves(self, writer: asyncio.StreamWriter) -> bool:
-        """Whether the cluster was asked to let this node go. It still runs services then, and its manager goes when they have stopped."""
+        """Return whether this node was asked to leave the cluster.
+
+        It may still run services then. Its manager exits when they have stopped.
+        """
         return await self._value(writer, "shutdown") not in ("", "0")
 
     async def _value(self, writer: asyncio.StreamWriter, name: str) -> str:
-        """The value of an attribute of this node; "": it has none."""
+        """Return the value of an attribute of this node, or "" if it is not set."""
         reply = await self._ask(writer, protocol.AttributeQuery(serial=self._next(), user="", client=CLIENT, name=name))
         values = reply.values if isinstance(reply, protocol.AttributeReply) else ()
         return next((each.value for each in values if each.value), "")
@@ -278,7 +310,9 @@ class Follower:
             self._told_won = text
 
     async def _set(self, writer: asyncio.StreamWriter, name: str, value: str | None, *, delay_ms: int = 0) -> bool:
-        """An attribute of this node; None deletes it. Those that begin with # are private."""
+        """Set an attribute of this node, or delete it with None. Return whether that succeeded. Names that begin with #
+        are private.
+        """
         request = protocol.AttributeSet(
             serial=self._next(),
             user="",
@@ -294,7 +328,10 @@ class Follower:
         return isinstance(reply, protocol.Reply) and reply.rc == 0
 
     async def _learn(self, writer: asyncio.StreamWriter, status: protocol.StatusReply) -> None:
-        """What has fenced the other node, by the configuration of that time: a device may get another agent later."""
+        """Determine whether each new fencing of the other node has cut its power.
+
+        The result is cached, because the device may be given another agent later.
+        """
         found = fencings(status, self._other)
         known = {fence.id: self._power[fence.id] for fence in found if fence.id in self._power}
         self._power = known | {fence.id: True for fence in found if fence.device == MANUAL}
@@ -304,13 +341,15 @@ class Follower:
         asked: dict[str, bool | None] = {}
         for fence in unknown:
             found_out = [await self._one_cuts_power(writer, level, asked) for level in agents_of(cib, fence)]
-            if False in found_out or None not in found_out:  # else it is asked again
+            if False in found_out or None not in found_out:  # otherwise it is queried again later
                 self._power[fence.id] = all(found_out)
 
     async def _one_cuts_power(
         self, writer: asyncio.StreamWriter, agents: set[str], asked: dict[str, bool | None]
     ) -> bool | None:
-        """One is enough, whatever the others are. None: not known now. `asked`: what agents have told already."""
+        """Return whether any of these agents cuts the power, or None if that is not known now. `by_agent` caches the
+        answers.
+        """
         for agent in sorted(agents):
             if agent not in asked:
                 asked[agent] = await self._cuts_power(writer, agent)
@@ -319,7 +358,7 @@ class Follower:
         return None if any(asked[agent] is None for agent in agents) else False
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
-        """Whether a fence agent cuts the power. None: its metadata cannot be read now."""
+        """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""
         try:
             told = await self._ask(
                 writer, protocol.Metadata(serial=self._next(), user="", client=CLIENT, agent=f"stonith:{agent}")
@@ -352,7 +391,7 @@ class Follower:
 
 
 class FaultReporter(Follower):
-    """Tells each manager of this node that its store is disabled and has won nothing, and raises one alert."""
+    """Reports to each manager of this node that its store is disabled and has won nothing, and raises one alert."""
 
     def __init__(self, socket: Path, node: str, other: str, cause: str) -> None:
         super().__init__(socket, other, lambda event: None)

@@ -1,7 +1,7 @@
-"""What a store process that has failed leaves in the run directory for the next one.
+"""The records that a failed store process leaves in the run directory for its successor.
 
-The next process takes the record and runs as a disabled store (`disabled`). So the one after it, which `quorate reload` starts, tries the
-store again.
+The next process consumes the fault record and runs as a disabled store (`disabled`). So the process after that, which
+`quorate reload` starts, tries the real store again.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ STALLS_MAX, STALLS_NS = 4, 120 * SECOND
 
 
 class StoreFault(msgspec.Struct, frozen=True):
-    """An error that has disabled the store. `disk` and `crew` are empty if the files had not been read yet."""
+    """An error that has disabled the store.
+
+    `disk` (the disk's identity) and `crew` (the in-sync replica set) are empty if the files had not been read yet.
+    """
 
     cause: str
     disk: str = ""
@@ -29,12 +32,12 @@ class StoreFault(msgspec.Struct, frozen=True):
 
 
 def record_fault(run_dir: Path, fault: StoreFault) -> None:
-    """Raises OSError."""
+    """Write the fault record for the next process. Raises OSError."""
     run_reserve.write(run_dir / FAULT_FILE, msgspec.msgpack.encode(fault), 0o600)
 
 
 def take_fault(run_dir: Path) -> StoreFault | None:
-    """Return the fault of the former process, and delete its record."""
+    """Return the fault of the previous process, if any, and delete its record."""
     path = run_dir / FAULT_FILE
     try:
         return decode_msgpack(path.read_bytes(), StoreFault)
@@ -45,7 +48,7 @@ def take_fault(run_dir: Path) -> StoreFault | None:
 
 
 def count_stall(run_dir: Path, now: int) -> int:
-    """Record that this process has stalled, and return how many have within `STALLS_NS`. Raises OSError."""
+    """Record that this process has stalled, and return the number of stalls within `STALLS_NS`. Raises OSError."""
     path = run_dir / STALLS_FILE
     words = path.read_bytes().split() if path.exists() else []
     times = [*(int(word) for word in words if word.isdigit() and now - int(word) < STALLS_NS), now]

@@ -1,8 +1,11 @@
-"""The store's files: `STATE_DIR/store` has an image of all values, a journal of what came after it, and the disk's own identity.
+"""Read and write the store's files in `STATE_DIR/store`: an image of all values, a journal of later changes, and the
+disk's identity.
 
-`image-N` and `journal-N` belong together, and the highest N counts. A new image is written beside the old one and changes over at one
-stroke, so a write that hangs can only land in an old file. A torn last record was never acknowledged, and is cut off. With any other
-damage this is a new, empty disk, and the old files are kept beside it: the other node's data count then.
+`image-N` and `journal-N` belong together, and the highest N is current. A new image is written next to the old one and
+replaces it atomically, so a write that hangs can only land in an old file.
+
+A torn last record was never acknowledged, and is truncated. After any other damage the disk counts as new and empty,
+and the old files are moved aside. The other node's data is then authoritative.
 """
 
 from __future__ import annotations
@@ -37,15 +40,15 @@ _IDENTITY = re.compile(r"[0-9a-f]{24}")
 
 
 class Damaged(ValueError):
-    """The files cannot be what was written."""
+    """The files are corrupt."""
 
 
 class Files:
-    """The store's files, as one process reads them at its start. `kept`: where damaged files were put, "" if there were none."""
+    """The store's files, as a process reads them at startup."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.kept = ""
+        self.kept = ""  # the directory to which damaged files were moved; "" if there were none
         self.number = 0
         self.disk, self.image = self._begin()
 
@@ -84,7 +87,7 @@ class Files:
         image = replayed(decode_image(body), self._records())
         for match in self._numbered():
             if int(match[1]) < self.number:
-                (self.directory / match[0]).unlink()  # of a writer that hung
+                (self.directory / match[0]).unlink()  # left over from a writer that hung
         return disk, image
 
     def _numbered(self) -> list[re.Match[str]]:
@@ -110,7 +113,7 @@ class Files:
 
 
 def _body(data: bytes, at: int) -> bytes:
-    """The body of the record that begins there; empty if it is not whole."""
+    """Return the body of the record at `offset`, or b"" if it is incomplete or corrupt."""
     if at + _HEADER.size > len(data):
         return b""
     length, checksum = _HEADER.unpack_from(data, at)
@@ -121,8 +124,11 @@ def _body(data: bytes, at: int) -> bytes:
 
 
 def _is_torn(data: bytes, at: int) -> bool:
-    """Whether the rest is a last record that was never finished. After a power cut, some file systems have zeros where it was to go. Its
-    length may be what is damaged, so each place behind it is tried."""
+    """Return whether the data from `offset` is a last record that was never finished.
+
+    After a power cut, some file systems have zeros in its place. Its length field may be the damaged part, so every
+    later position is checked for a valid record.
+    """
     end = len(data.rstrip(b"\0"))
     if end - at <= _HEADER.size:
         return True
@@ -132,8 +138,10 @@ def _is_torn(data: bytes, at: int) -> bool:
 
 
 class Writer:
-    """Writes for one thread: `append` goes to the journal of the image that `replace` wrote last. Both raise OSError, and the caller then
-    goes on with `replace`."""
+    """Writes the files from one thread. `append` adds to the journal of the image that `replace` wrote last.
+
+    Both raise OSError, and the caller must then continue with `replace`.
+    """
 
     def __init__(self, directory: Path, number: int) -> None:
         self._directory, self._number = directory, number
@@ -153,7 +161,10 @@ class Writer:
         os.fdatasync(self._journal)
 
     def replace(self, image: Image, number: int) -> None:
-        """Write a new image in place of the former one and its journal. `number`: higher than any before, also of a writer that hangs."""
+        """Write a new image in place of the previous image and its journal.
+
+        `number` must be higher than all earlier ones, including that of a writer that hangs.
+        """
         body = encode(image)
         (self._directory / f"journal-{number}").unlink(missing_ok=True)
         atomic_file.write(self._directory / f"image-{number}", _MAGIC + zlib.crc32(body).to_bytes(4) + body, 0o600)
@@ -168,9 +179,9 @@ class Writer:
             self._journal = -1
 
 
-# Writes for the store without holding it up: a thread does them in order, those that wait together with one sync.
-# When the thread hangs in the disk, the next `Replace` gets another one, and nobody hears of the former any more. Threads that hang are
-# few: beyond `HANGING_MAX` an order is refused at once.
+# Writes do not block the store: a thread performs them in order, and queued appends share one sync. If the thread hangs
+# in the disk, the next `Replace` gets a new thread, and the old one is abandoned. If more than `HANGING_MAX` threads
+# would hang, the write is refused at once.
 
 
 HANGING_MAX = 3
@@ -179,7 +190,7 @@ Post = Callable[[Saved | NotSaved], None]
 
 
 class Hand:
-    """One thread with its files."""
+    """One writer thread with its files and its queue of jobs."""
 
     def __init__(self, writer: Writer, post: Post) -> None:
         self._writer, self._post = writer, post
@@ -220,7 +231,10 @@ class Hand:
             order = following or self.orders.get()
 
     def _next(self, first: Save) -> tuple[tuple[Save | Replace, int] | None, list[Save | Replace]]:
-        """What waits and can be synced with the first; and the order behind it, if one was taken."""
+        """Collect the queued appends that can share a sync with `first`.
+
+        Return the job after them if it was already dequeued, and the batch.
+        """
         together: list[Save | Replace] = [first]
         while True:
             try:
@@ -228,7 +242,7 @@ class Hand:
             except queue.Empty:
                 return None, together
             if order is None:
-                self.orders.put(None)  # the end, after this
+                self.orders.put(None)  # stop after this batch
                 return None, together
             if isinstance(order[0], Replace):
                 return order, together
@@ -236,7 +250,7 @@ class Hand:
 
 
 class StoreWriter:
-    """Writes the store's files for the state machine. `write` returns at once; the answer is posted from a thread."""
+    """Writes the store's files for the state machine. `write` returns at once, and a thread posts the result."""
 
     def __init__(self, directory: Path, number: int, post: Post) -> None:
         self._directory, self._post, self._number = directory, post, number

@@ -1,4 +1,4 @@
-"""The entry point of the store's process: it runs the store, or its stand-in if the former process has failed."""
+"""The entry point of the store process. It runs the store, or a disabled stand-in if the previous process has failed."""
 
 from __future__ import annotations
 
@@ -14,13 +14,11 @@ from .disabled import DisabledService
 from .faults import take_fault
 from .service import EXIT_DISABLED, StoreService
 
-RECURSION_LIMIT = (
-    2000  # earlier releases logged transactions that were nested as deeply as Python's default of 1000 let them
-)
+RECURSION_LIMIT = 2000  # earlier releases logged transactions nested as deeply as Python's default of 1000 allowed
 
 
 def run(chosen: Settings, config: Path) -> int:
-    """Run as the supervisor's child, until the process is killed."""
+    """Run as the supervisor's child until the process is killed."""
     sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
     where, log = places.places(chosen), Log(chosen.node, "store", chosen.log_file)
     if (fault := take_fault(where.run)) is not None:

@@ -1,7 +1,8 @@
-"""The programs of this node that ask the store: their connections, questions, answers and watches.
+"""Serve the local clients of the store: their connections, requests, replies and watches.
 
-The process that speaks to clients of etcd has a socket of its own. It faces many users and has no rights, so it gets neither claims nor
-anything else of the store's own. The authorization table says who may ask for what, and how much each user may hold.
+The etcd gateway has a socket of its own. It serves many users and is unprivileged, so it gets no access to claims
+(named locks) or other internal data of the store. The authorization table says who may make which request, and how much
+each user may hold.
 """
 
 from __future__ import annotations
@@ -29,19 +30,20 @@ from quorate.model.store.requests import Refused, is_under
 from .quotas import Quotas
 from .watches import Changes
 
-TURN_AWAY_SECONDS = 1.0  # for the question of one more
-TURNED_AWAY_MAX = 16  # connections of one user that wait to be told so; further ones are just closed
-UNREAD_BYTES_MAX = 32 * 1024 * 1024  # of answers: who leaves more loses the connection
-RETRY_SECONDS = 0.01  # until the watches whose connections were full are tried again
+TURN_AWAY_SECONDS = 1.0  # how long to wait for the request of a connection that exceeds the limit
+TURNED_AWAY_MAX = 16  # connections per user that wait for their rejection; further ones are just closed
+UNREAD_BYTES_MAX = 32 * 1024 * 1024  # a client with more unread replies is disconnected
+RETRY_SECONDS = 0.01  # the delay before watches with a full connection are retried
 _QUESTION_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 Answer = requests.Reply | requests.StoreState | requests.Watching | requests.Seen | requests.WatchEnded
 Asked = requests.Request | requests.AskState | requests.Accept | requests.Part
-Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]  # None: the machine answers
+# None: the state machine replies
+Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
 RoleOfMember = Callable[[int], Awaitable[Role | None]]
 
 
 async def _unknown_role(uid: int) -> None:
-    """Without a manager to ask, no member's role is known."""
+    """Return no role. Without a manager to ask, no member's role is known."""
 
 
 def _raise(error: Exception) -> None:
@@ -49,9 +51,13 @@ def _raise(error: Exception) -> None:
 
 
 class StorePrograms:
-    """Serves the programs that use the store on this node. `happens`: tells the machine, which answers by `answer`. `own`: what the process
-    itself says to a question. `role_of_member`: whether ACLs restrict a member of haclient. `because`: what the manager waits for.
-    `on_error` gets an unexpected error of the delivery to watches."""
+    """Serves the programs that use the store on this node.
+
+    `dispatch` passes an event to the store's state machine, whose replies come back through `answer`.
+    `handle_locally` returns the reply to a request that the process answers itself, or None.
+    `role_of_member` says whether ACLs restrict a member of haclient.
+    `on_error` receives unexpected errors from the delivery to watches.
+    """
 
     def __init__(
         self,
@@ -69,18 +75,18 @@ class StorePrograms:
         self._asked: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE.limits[CONNECTIONS])
         self._gateways: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE_FOR_GATEWAY.limits[CONNECTIONS])
-        self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}  # with the user of each
+        self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}  # -> the uid of its user
         self._turned_away: Counter[int] = Counter()
         self._quotas = Quotas(store, clock.now())
-        self.because: Sentence | None = None
+        self.because: Sentence | None = None  # what the manager is waiting for
         self._changes = Changes(store.log.table)
         self._next_slice: asyncio.TimerHandle | None = None
         self._bytes_after_events: dict[
             asyncio.StreamWriter, int
-        ] = {}  # what was written to a connection since its last events
+        ] = {}  # the bytes written to each connection since its last events
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_etcd: bool = False) -> None:
-        """Serve one connection of `store.sock`, or with `is_etcd` of the socket that only the gateway's user can open."""
+        """Serve one connection to `store.sock` or, with `is_etcd`, to the socket that only the gateway's user can open."""
         connections = self._gateways if is_etcd else self._connections
         watches: set[int] = set()
         try:
@@ -92,9 +98,7 @@ class StorePrograms:
                 return
             if evicted is not None:
                 evicted.transport.abort()
-            if (
-                is_etcd
-            ):  # all its users share this connection: one large answer to a watch must not hold up their questions
+            if is_etcd:  # all gateway users share this connection, so a large watch reply must not delay their requests
                 writer.transport.set_write_buffer_limits(requests.FRAME_BYTES_MAX)
             while True:
                 question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
@@ -111,11 +115,12 @@ class StorePrograms:
                         self._members_watches[writer, question.number] = uid
                 else:
                     self._write(writer, question.number, denial)
-                await writer.drain()  # who does not read is not read from
+                await writer.drain()  # backpressure: stop reading from a client that does not read
                 if uid:
-                    await asyncio.sleep(0)  # a user who sends many questions at once does not get the whole turn
+                    # a user who pipelines many requests must not monopolise the event loop
+                    await asyncio.sleep(0)
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
-            pass  # it went away, or is of another version; it sees the end of the connection
+            pass  # the client has gone or has another version; it sees the connection close
         finally:
             connections.remove(writer)
             self._asked = {number: asked for number, asked in self._asked.items() if asked[0] is not writer}
@@ -125,7 +130,7 @@ class StorePrograms:
             writer.close()
 
     async def _turn_away(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, uid: int) -> None:
-        """Refuse a connection with a reason: a connection that just ends means that no store runs here."""
+        """Refuse a connection with a reason. If it were just closed, the client would conclude that no store runs here."""
         if uid and self._turned_away[uid] >= TURNED_AWAY_MAX:
             return
         self._turned_away[uid] += 1
@@ -144,7 +149,8 @@ class StorePrograms:
             share = STORE.share(request)
             if share is Share.ALL or (share is Share.OWN and self._quotas.is_own_command(uid, request)):
                 return None
-            if isinstance(request, requests.Claim) and self._store.closed:  # a guardian must learn that its node leaves
+            # the guardian of a claimed job must learn that its node is leaving
+            if isinstance(request, requests.Claim) and self._store.closed:
                 return requests.Unavailable(self._store.closed)
             return requests.Unavailable("acls-unknown") if role is None else Refused(code="not-permitted")
         if STORE.allows(role, request):
@@ -152,7 +158,7 @@ class StorePrograms:
         return Refused(code="not-root" if role is Role.MEMBER else "not-permitted")
 
     async def end_forbidden_watches(self) -> None:
-        """End the watches of the members whom ACLs have come to restrict. Those of the gateway's users do not depend on ACLs."""
+        """End the watches of members whom ACLs now restrict. The watches of the gateway's users do not depend on ACLs."""
         for (writer, number), uid in tuple(self._members_watches.items()):
             if not STORE.allows(await self._role_of_member(uid) or Role.RESTRICTED, "Watch"):
                 self._end_watch(writer, number)
@@ -176,15 +182,18 @@ class StorePrograms:
             self._schedule_slice()
 
     def _has_room(self, writer: asyncio.StreamWriter) -> bool:
-        """Return whether the kernel has taken the last events of a connection. The next ones wait in the history until then, so that
-        answers never queue behind many events. They do not wait for later answers, of which the gateway's users may never run out."""
+        """Return whether the kernel has accepted the last events of a connection.
+
+        Until then, further events wait in the history, so that replies never queue behind many events. Events do not
+        wait for later replies, because the gateway's users may produce those endlessly.
+        """
         later_bytes = self._bytes_after_events.get(writer)
         return not writer.transport.is_closing() and (
             later_bytes is None or writer.transport.get_write_buffer_size() <= later_bytes
         )
 
     def _schedule_slice(self, seconds: float = 0) -> None:
-        """Have the next slice of events delivered after the event loop's other work, if a watch is behind."""
+        """If a watch is behind, schedule the next slice of events after the event loop's other work."""
         if self._next_slice is None and self._changes.are_pending:
             self._next_slice = asyncio.get_running_loop().call_later(seconds, self._deliver_slice)
 
@@ -230,11 +239,11 @@ class StorePrograms:
         self._schedule_slice()
 
     def break_off(self) -> None:
-        """The values are another node's."""
+        """End all watches, because the values were replaced by those of the other node."""
         self._changes.break_off(self._store.log.table)
 
     def end_watches(self) -> None:
-        """End the watches, because this node may not tell its values any more."""
+        """End the watches, because this node may no longer serve its values."""
         if self._changes.are_followed:
             self.break_off()
 

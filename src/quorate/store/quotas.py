@@ -1,7 +1,8 @@
-"""The limits of the authorization table for each user of the store, checked before a request reaches the replicated log.
+"""Enforce the per-user limits of the authorization table, before a request reaches the replicated log of the store.
 
-Root is bound only by the limits of the whole store, and the other users together cannot reach those. A new process of the store does not
-know who took the leases and claims that it finds: they count towards the total only.
+Root is bound only by the limits of the whole store, and all other users together cannot exhaust those. A new store
+process does not know which users own the existing leases and claims (named locks), so these count only towards the
+total.
 """
 
 from __future__ import annotations
@@ -19,13 +20,13 @@ from quorate.model.store.entries import Put, Transaction
 from quorate.model.store.requests import Refused, Unavailable
 
 _LIMITS = access.STORE.limits
-_ROW_BYTES = 64  # what the table counts for a row beside its key and value
-_CLAIM_BYTES = 512  # more than the row of a claim takes beside its name and holder
+_ROW_BYTES = 64  # the overhead that the table counts for a row, besides its key and value
+_CLAIM_BYTES = 512  # an upper bound on the size of a claim's row, besides its name and holder
 _CHANGES = requests.Do | requests.Claim | requests.Release | requests.Revoke | requests.Restore
 
 
 class _Budget:
-    """A token bucket that holds one second's worth."""
+    """A token bucket that holds one second's worth of tokens."""
 
     def __init__(self, per_second: int, now: int) -> None:
         self._per_second, self._filled_at = per_second, now
@@ -38,7 +39,7 @@ class _Budget:
 
 
 class _Growth(msgspec.Struct, frozen=True):
-    """What a change adds to the store at most."""
+    """The most that a change can add to the store."""
 
     keys: int = 0
     bytes: int = 0
@@ -47,7 +48,7 @@ class _Growth(msgspec.Struct, frozen=True):
 
 
 class Quotas:
-    """Counts what the users other than root hold in the store. A request is known by its number until it is answered."""
+    """Counts what the users other than root hold in the store. A request is tracked by its number until it is answered."""
 
     def __init__(self, store: Store, now: int) -> None:
         self._store = store
@@ -55,10 +56,10 @@ class Quotas:
         self._budgets: dict[int, _Budget] = {}
         self._open: dict[int, tuple[int, requests.Request, _Growth]] = {}
         self._lease_owners: dict[int, int] = {}
-        self._claim_owners: dict[str, tuple[int, str]] = {}  # by name: the user and the holder
+        self._claim_owners: dict[str, tuple[int, str]] = {}  # claim name -> (uid, holder)
 
     def refusal(self, uid: int, request: requests.Request, now: int) -> Refused | Unavailable | None:
-        """Return why a user has no room for a request, or None."""
+        """Return the refusal if a request exceeds the user's quota, or None."""
         if not uid or self._is_renewal(request):
             return None
         takes_lease = isinstance(request, requests.Grant) or (isinstance(request, requests.Claim) and request.ttl_ms)
@@ -78,7 +79,7 @@ class Quotas:
         return self._refusal_of_growth(uid, self._growth(request))
 
     def on_asked(self, number: int, uid: int, request: requests.Request, now: int) -> None:
-        """Count a request that goes to the store's machine."""
+        """Count a request that is passed to the store's state machine."""
         if not uid or not isinstance(request, _CHANGES | requests.Grant):
             return
         if isinstance(request, _CHANGES) and not self._is_renewal(request) and not self._store.closed:
@@ -112,13 +113,16 @@ class Quotas:
         )
 
     def _holder_of(self, name: str) -> str | None:
-        """Return who has a claim on this node, or None if this node does not have it."""
+        """Return the holder of a claim on this node, or None if this node does not have the claim."""
         table = self._store.log.table
         row = table.rows.get(claims.key(name))
         return claims.holder_of(row).name if row is not None and row.lease in self._store.leases.counted else None
 
     def _is_renewal(self, request: requests.Request) -> bool:
-        """The guardian of each command asks for its claim once a second, which changes nothing."""
+        """Return whether a request only repeats an existing claim, which changes nothing.
+
+        The guardian process of each command sends such a request once a second.
+        """
         if not isinstance(request, requests.Claim) or request.ttl_ms:
             return False
         open_names = (

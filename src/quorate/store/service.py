@@ -1,10 +1,15 @@
-"""The store's process on a node: the machine of `core/store` with a disk, the engine's group, the manager's facts, and a socket for
-programs.
+"""The store process of a node. It connects the state machine of `core/store` to the disk, the engine's group, the
+manager and the clients.
 
-It joins the group again when its membership has ended; while it is in none, a node that goes on alone does so all the same.
+The process rejoins the group when its membership has ended. While it is in no group, a node that serves alone keeps
+serving.
 
-An exception in the machine, in an effect, in a task or in the disk's thread disables the store: the process records the fault and exits at
-once, because its memory may hold half an entry. An exception in the handler of one connection only closes that connection.
+An exception in the state machine, an effect, a task or the disk thread disables the store. The process then records the
+fault and exits at once, because its memory may hold a half-applied entry. An exception in the handler of one connection
+only closes that connection.
+
+A claim is a named lock under which a command runs. `Crew` is the in-sync replica set. The `UnbrokenMark` in the run
+directory records that this node has missed no change in this boot.
 """
 
 from __future__ import annotations
@@ -53,22 +58,27 @@ GROUP = "quorate.store"
 MARK = "store.mark"
 FORK = "store-fork-"
 REJOIN_SECONDS = 0.3
-LOST_SECONDS = 1.0  # after this, a message was lost without a new view
+LOST_SECONDS = 1.0  # if no new view has come by then, a message was lost within the view
 HANGS_NS = 3 * SECOND
 WATCH_SECONDS = 0.5
-BUSY_SECONDS = 0.5  # of CPU time in a stall: with less, the process was frozen or waited for the machine
+BUSY_SECONDS = 0.5  # CPU time during a stall; with less, the process was frozen or starved, not spinning
 EXIT_DISABLED = 70
-AGAIN_SECONDS = 15.0  # between two looks at files that could not be read
-KNOWN_NS = 3 * SECOND  # by then the commands under claims have asked a new process for theirs
+AGAIN_SECONDS = 15.0  # the interval between attempts to open files that could not be read
+KNOWN_NS = 3 * SECOND  # by then the commands under claims have repeated their claims to a new process
 
 
 def group_of(*nodes: str) -> str:
-    """The name of the group of these two nodes alone. While somebody changes the nodes of the store, one file after the other, a third node
-    may still name one of them: its messages would count as those of the right one."""
+    """Return a group name that is specific to these two nodes.
+
+    While an operator changes the store's nodes, one file after the other, a third node may still name one of them. In a
+    shared group its messages would be mistaken for those of the real peer.
+    """
     return f"{GROUP}.{hashlib.sha256(' '.join(sorted(nodes)).encode()).hexdigest()[:16]}"
 
 
 class StoreService:
+    """Runs the store's state machine and executes its effects."""
+
     def __init__(self, chosen: settings.Settings, config: Path, where: places.Places, log: Log) -> None:
         self._config, self._where, self._log = config, where, log
         self._node = chosen.node
@@ -80,9 +90,10 @@ class StoreService:
         self._ticked_at = clock.now()
         self._follower = Follower(where.manager_socket, self._other, self._happens)
         self._began_at = clock.now()
-        self._holders: dict[str, asyncio.StreamWriter] = {}  # commands that run under a claim
-        self._last_known = "", Crew()  # the disk and its crew
-        self._told_at: tuple[object, ...] = ()  # what decides what this node has won
+        # the connections of the commands that run under a claim
+        self._holders: dict[str, asyncio.StreamWriter] = {}
+        self._last_known = "", Crew()  # the disk's identity and its replica set, for the fault record
+        self._told_at: tuple[object, ...] = ()  # the inputs of the last report of what this node has won
 
     async def run(self) -> None:
         """Run the store until cancelled."""
@@ -105,7 +116,7 @@ class StoreService:
         self._last_known = disk, image.crew
         mark = None if broken else self._read_mark()
         if broken:
-            self._write_mark(None)  # the other may go on as soon as it hears of this
+            self._write_mark(None)  # the other node may continue alone as soon as it learns of this
         self._store = Store(
             self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken
         )
@@ -114,7 +125,7 @@ class StoreService:
             self._store, self._other, self._happens, self._own, acls.role_of_member, self.disable
         )
         self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._happens, answer))
-        self._ticked_at = clock.now()  # the files may have taken long
+        self._ticked_at = clock.now()  # loading the files may have taken a long time
         threading.Thread(target=self._watch, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._guard(self._tick()))
@@ -153,7 +164,7 @@ class StoreService:
             await asyncio.sleep(TICK_NS / SECOND)
 
     def _tell_manager(self) -> None:
-        """What this node has won, and why its store stays closed."""
+        """Report to the manager which keys this node has won, or why its store stays closed, if that may have changed."""
         store = self._store
         decides = store.log.table.revision, store.why_not(), store.is_readable, store.closed
         if decides != self._told_at:
@@ -162,7 +173,7 @@ class StoreService:
                 self._follower.set_won(*found)
 
     async def _begin_anew(self, directory: Path) -> None:
-        """End this process as soon as the files can be used, so that the next one begins anew."""
+        """Exit as soon as the files are usable, so that the next process starts with them."""
         while True:
             await asyncio.sleep(AGAIN_SECONDS)
             with contextlib.suppress(OSError):
@@ -170,8 +181,11 @@ class StoreService:
                 os._exit(75)
 
     def _watch(self) -> None:
-        """Exit if the process stalls, because it holds the other node up. Applying entries is no stall, however many the journal has: the
-        next process would only begin with the first one again. If one process after the other spins, the store is disabled."""
+        """Exit if the process stalls, because it would block the other node.
+
+        Applying entries is not a stall, however long the journal is: the next process would only start from the first
+        entry again. If several processes in a row spin, the store is disabled.
+        """
         progress, progress_at, cpu_seconds = (
             (self._store.log.count, self._ticked_at),
             self._ticked_at,
@@ -193,7 +207,7 @@ class StoreService:
 
     async def _take_part(self) -> None:
         while True:
-            with contextlib.suppress(group.Ended):  # the manager or the engine is started again
+            with contextlib.suppress(group.Ended):  # the manager or the engine is restarting
                 async with await group.join(group_of(self._node, self._other), config=self._config) as self._group:
                     async for event in self._group:
                         self._heard(event)
@@ -208,7 +222,7 @@ class StoreService:
         try:
             message = between.decode(event.payload)
         except msgspec.MsgspecError:
-            return  # of another release: the two do not open
+            return  # it is from another release; the two stores do not open
         self._happens(ev.MessageHeard(message, event.is_own))
 
     async def _send(self, message: between.Message) -> None:
@@ -224,7 +238,11 @@ class StoreService:
                 await self._meet_anew(members, message.view)
 
     async def _meet_anew(self, members: group.Group, view: between.View) -> None:
-        """The other node waits for a message that was lost. Mostly the next view has lost it, and there the two meet anyway."""
+        """Leave the group after a lost message, so that the two nodes synchronise again.
+
+        The other node is waiting for that message. Usually a view change has caused the loss, and the nodes synchronise
+        in the new view anyway.
+        """
         await asyncio.sleep(LOST_SECONDS)
         if self._group is members and members.view.id == view:
             await members.leave()
@@ -268,9 +286,12 @@ class StoreService:
         self._log.write(note.severity, "store", {"what": say(f"store.{note.code}", **fields)})
 
     def _keep_values(self, image: Image) -> None:
-        """Keep the values of an image in a file for people. `quorate store status` names it until it is gone."""
+        """Save the values of a discarded image to a file for the operator. `quorate store status` lists the file until
+        it is removed.
+        """
         values, taken = values_of(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-        path = self._where.state / f"{FORK}{image.revision}.json"  # the same if the two meet again before it has joined
+        # the name stays the same if the nodes meet again before this one has joined
+        path = self._where.state / f"{FORK}{image.revision}.json"
         try:
             atomic_file.write(path, backup.encode(values, node=self._node, taken=taken, revision=image.revision), 0o600)
         except OSError as error:
@@ -281,7 +302,7 @@ class StoreService:
         self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._other)})
 
     def _begin(self, message: between.Message) -> None:
-        self._keep(self._send(message))  # tasks begin in their order
+        self._keep(self._send(message))  # tasks start in the order of their creation
 
     def _keep(self, work: Awaitable[None]) -> None:
         task = asyncio.get_running_loop().create_task(self._guard(work))
@@ -315,7 +336,7 @@ class StoreService:
                 yield
 
     def _own(self, request: Asked, writer: asyncio.StreamWriter) -> requests.Reply | requests.StoreState | None:
-        """What is not for the machine to answer."""
+        """Return the reply to a request that the process handles itself, or None if the state machine must handle it."""
         match request:
             case requests.AskState():
                 return self._looks()
@@ -331,7 +352,9 @@ class StoreService:
         return None
 
     def _is_held_by_command(self, name: str) -> requests.Refused | requests.Unavailable | None:
-        """A claim that was given back under a running command would soon belong to two."""
+        """Refuse to release a claim under which a command still runs, because it would soon have two holders. Otherwise
+        return None.
+        """
         row = self._store.log.table.rows.get(claims.key(name))
         holder = claims.holder_of(row) if row is not None else None
         if holder is None or not holder.name or (holder.node, holder.boot) != (self._node, clock.boot_id()):
@@ -341,7 +364,7 @@ class StoreService:
         return requests.Unavailable("starting") if clock.now() - self._began_at < KNOWN_NS else None
 
     def _part(self) -> requests.Refused | requests.Unavailable | requests.StoreState:
-        """Have this node leave the store, if it may."""
+        """Make this node leave the store, if that is allowed."""
         store = self._store
         if store.is_aside and store.reason != "left-store":
             return requests.Unavailable(store.reason)
@@ -374,7 +397,7 @@ class StoreService:
         )
 
     def _kept(self) -> tuple[str, ...]:
-        """Files with values that do not count any more: somebody may miss them."""
+        """Return the files with discarded values, which an operator may still need."""
         state = self._where.state
         return tuple(str(path) for path in sorted((*state.glob(f"{FORK}*.json"), *state.glob("store.damaged-*"))))
 
@@ -389,5 +412,5 @@ class StoreService:
 
 def _post(loop: asyncio.AbstractEventLoop, happens: object, answer: ev.Saved | ev.NotSaved) -> None:
     assert callable(happens)
-    with contextlib.suppress(RuntimeError):  # the loop has ended
+    with contextlib.suppress(RuntimeError):  # the loop is closed
         loop.call_soon_threadsafe(happens, answer)

@@ -1,10 +1,10 @@
-"""The recent changes of the store, and their delivery to watches in bounded slices.
+"""Keep the recent changes of the store, and deliver them to watches in bounded slices.
 
-A commit only appends to the history. Each watch has a position in it, and `deliver` advances the watches in turn. A watch gets every
-change once, in order and in whole revisions, or it is cancelled with `WatchEnded`.
+A commit only appends to the history. Each watch has a position in it, and `deliver` advances the watches in turn. A
+watch gets every change once, in order and in whole revisions, or it is cancelled with `WatchEnded`.
 
-The history lets a program read everything and then watch from that revision on. After a restart it has the last revision without its
-deletions, which a program that has read everything knows already.
+The history lets a program read everything and then watch from that revision on. After a restart, the history holds the
+last revision without its deletions. A program that has read everything already knows about those.
 """
 
 from __future__ import annotations
@@ -19,16 +19,18 @@ from quorate.model.access.table import STORE, WATCHES
 from quorate.model.store.entries import Event, is_within
 from quorate.model.store.requests import Refused, Seen, Watch, WatchEnded, Watching
 
-# What the history keeps for watches that have yet to begin.
+# The history that is kept for watches that have not started yet.
 EVENTS_MAX = 10_000
 BYTES_MAX = 8 * 1024 * 1024
-# What it keeps for a watch that is behind: about the 200 largest transactions that can be committed at once.
+# The history that is kept for a watch that is behind: about 200 transactions of the largest size, which can be
+# committed at once.
 BACKLOG_BYTES_MAX = 24 * 1024 * 1024
-# Work is counted in bytes of the revisions that are visited. Each limit can be exceeded by one revision, which is never split.
+# Work is measured in bytes of the visited revisions. Each limit can be exceeded by one revision, because a revision is
+# never split.
 TURN_BYTES = 64 * 1024  # for one watch
 SLICE_BYTES = 512 * 1024  # for one call of `deliver`
-_EVENT_BYTES = 64  # what an event counts beside its key and value
-_REVISION_BYTES = 256  # what a revision counts beside its events, and all that it counts for a watch of other keys
+_EVENT_BYTES = 64  # the overhead of an event, besides its key and value
+_REVISION_BYTES = 256  # the overhead of a revision, and its whole cost for a watch of other keys
 
 Send = Callable[[Watching | Seen | WatchEnded | Refused], None]
 
@@ -47,7 +49,7 @@ class _Revision:
         )
 
     def concerns(self, request: Watch) -> bool:
-        """Return whether a watch gets any of the events, without visiting them."""
+        """Return whether any of the events matches a watch, without visiting them all."""
         keys = self._sorted_keys
         place = bisect_left(keys, request.key)
         return self.number >= request.since and place < len(keys) and is_within(keys[place], request.key, request.end)
@@ -59,30 +61,33 @@ class _Watcher:
     send: Send
     has_room: Callable[[], bool]
     uid: int
-    position: int  # of the next revision in the history
+    position: int  # the position of its next revision in the history
 
 
 class Changes:
-    """The recent changes of the store, and the watches that follow them. `table` is what has been committed."""
+    """The recent changes of the store, and the watches that follow them. `table` is the committed state."""
 
     def __init__(self, table: KeyTable) -> None:
-        self._watchers: dict[Hashable, _Watcher] = {}  # the one that has waited longest for its turn comes first
+        # ordered by how long they have waited for their turn, longest first
+        self._watchers: dict[Hashable, _Watcher] = {}
         self._begin(table)
 
     def _begin(self, table: KeyTable) -> None:
-        self._history: dict[int, _Revision] = {}  # by position, from `_first` to before `_end`
+        self._history: dict[int, _Revision] = {}  # by position, from `_first` up to but excluding `_end`
         self._first = self._end = self._events = self._bytes = 0
         self._oldest = self._known = (
             table.revision
-        )  # the first revision in the history, and the last one that the table had
+        )  # the first revision in the history, and the table's revision at the reset
         events = (Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision)
         self._append(_Revision(table.revision, events))
 
     def watch(
         self, name: Hashable, request: Watch, send: Send, uid: int = 0, has_room: Callable[[], bool] = lambda: True
     ) -> bool:
-        """Begin a watch of the user `uid` in place of any with this name, and return whether it runs. It gets events only while
-        `has_room` says that its reader keeps up."""
+        """Start a watch for the user `uid`, replacing any of the same name. Return whether it is running.
+
+        It gets events only while `has_room` says that its reader keeps up.
+        """
         self.end(name)
         limit, total = STORE.limits[WATCHES], len(self._watchers)
         own = sum(watcher.uid == uid for watcher in self._watchers.values())
@@ -128,7 +133,9 @@ class Changes:
             self._cancel([name for name, watcher in self._watchers.items() if watcher.position < self._first])
 
     def deliver(self) -> bool:
-        """Give a turn to the watches that are behind and have room, until a slice of work is done. Return whether any had a turn."""
+        """Give a turn to the watches that are behind and have room, until one slice of work is done. Return whether any
+        had a turn.
+        """
         work = 0
         for name, watcher in tuple(self._watchers.items()):
             if watcher.position < self._end and watcher.has_room():
@@ -139,12 +146,12 @@ class Changes:
         return work > 0
 
     def break_off(self, table: KeyTable) -> None:
-        """Cancel all watches, because the next changes do not follow from those that were delivered."""
+        """Cancel all watches, because the next changes do not continue those that were delivered."""
         self._begin(table)
         self._cancel(list(self._watchers))
 
     def _advance(self, watcher: _Watcher) -> int:
-        """Send a watch its next revisions in one answer, and return the work that this took."""
+        """Send a watch its next revisions in one message, and return the amount of work."""
         request, events, work = watcher.request, list[Event](), 0
         while watcher.position < self._end and work < TURN_BYTES:
             revision = self._history[watcher.position]

@@ -1,1 +1,1 @@
-"""The supervisor: starts the processes of a node and watches them."""
+"""The supervisor, which starts, monitors and restarts the cluster processes of a node."""

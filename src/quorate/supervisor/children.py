@@ -1,4 +1,10 @@
-"""The processes of a node as its supervisor knows them: which it has by its settings, and what has changed in them."""
+"""The supervisor's child processes: which ones the node's settings call for, and how a change of the settings is
+detected.
+
+The children are the engine (messaging), the manager (the main cluster process), the scheduler, the tool server, and the
+peer RPC service ("courier"). Depending on the settings there are also disk processes, the watchdog feeder, the receiver
+of replies to alerts ("answers"), the key-value store and its etcd API, and the web console.
+"""
 
 from __future__ import annotations
 
@@ -28,43 +34,56 @@ from .engine_switch import program as _program
 from .notify import Notifier
 
 _LOADING_NICE = 10
-WITHOUT_RIGHTS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}  # they are given it
+# Unprivileged children are handed the open log.
+WITHOUT_RIGHTS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}
 
 
 class Child(msgspec.Struct):
-    """A process that the supervisor starts. `program`: exec'ed if it is a list of arguments, called in a fork if it is a function returning
-    the exit code; one that `listens` is given the sockets that are bound, by the same names. The manager is called with `STOPS` blocked, so
-    that they wait until it reads them: it may be told to leave from its first moment."""
+    """A process that the supervisor starts.
+
+    If `program` is a list of arguments, it is executed. If it is a function, it is called in a fork and returns the
+    exit code. A child with `listens` is passed the bound sockets under the same names.
+
+    The manager is started with the `STOPS` signals blocked, so that they stay pending until it reads them: it may be
+    asked to shut down from its first moment.
+    """
 
     name: str
     program: list[str] | Callable[..., int]
-    process: int = 0
+    process: int = 0  # Its PID; 0 while it is not running.
     started_at: int = 0
-    start_at: int | None = None
+    start_at: int | None = None  # When it is due to be restarted.
     failures: int = 0
     failed_at: list[int] = msgspec.field(default_factory=list)
-    code: int | None = None  # with which it ended last
-    is_renewed: bool = False  # it was ended to be started by other settings, or from other files
-    is_over: bool = False  # it is not started again when it ends
-    waits_for: str = ""  # it is ready, and opens nothing before `GO`: what it is to become
-    node: str = ""  # as which it takes part, if others know it by that
-    modules: tuple[str, ...] = ()  # that the supervisor loads before it forks this one (`preloading`)
-    listens: dict[str, tuple[str, int]] = msgspec.field(
-        default_factory=dict
-    )  # where, by the name of what it serves there
-    held: object = None  # the settings that it holds: by others it has to be started again
+    code: int | None = None  # Its last exit code.
+    # It was terminated so that it restarts with new settings or newly installed files.
+    is_renewed: bool = False
+    is_over: bool = False  # It is not restarted when it exits.
+    # Set for a standby that loads but opens nothing until `GO`: the process or engine that it will become.
+    waits_for: str = ""
+    node: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
+    # Modules that the supervisor imports before it forks this child (`preloading`).
+    modules: tuple[str, ...] = ()
+    # The addresses that it listens on, by the name of the service.
+    listens: dict[str, tuple[str, int]] = msgspec.field(default_factory=dict)
+    held: object = None  # The settings that it depends on. It must be restarted when they change.
 
 
 def send(process: int, number: signal.Signals) -> None:
+    """Send a signal to a child. Do nothing if `pid` is 0."""
     if process:
         try:
             os.kill(process, number)
         except ProcessLookupError:
-            pass  # it has just ended; it is reaped next
+            pass  # It has just exited, and will be reaped next.
 
 
 def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
-    """The engine is a program of its own (as Corosync is, if it is ours to run), the others are forks."""
+    """Return the children that these settings call for.
+
+    The engine, Corosync (if quorate runs it), the disk processes and the watchdog feeder are separate programs. The
+    others are forks.
+    """
     disks = [arbiter.name for arbiter in chosen.arbiters if arbiter.kind == "disk"]
     to_come = [
         each
@@ -131,13 +150,16 @@ def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
 
 
 def holds_settings(name: str) -> bool:
-    """Whether a child is started again when its settings change; nothing depends on it meanwhile."""
+    """Return whether this child is restarted when its settings change. Nothing depends on it during the restart."""
     return name in ("courier", "console", "store", "etcd") or name.startswith("disk-")
 
 
 class Renewal:
-    """Looks whether the cluster has agreed on other settings for this node since they were read last, or somebody has changed
-    [console] or [store], or a quorum disk is to come. Those of an engine that does not run here wait for it."""
+    """Polls for changes that affect the list of children.
+
+    It detects newly agreed cluster settings, an edit of [console] or [store], and a quorum disk that is being added.
+    Settings for an engine that does not run here yet are not applied until it does.
+    """
 
     def __init__(
         self, chosen: settings.Settings, config: Path, log: Log, switch: engine_switch.EngineSwitch, notifier: Notifier
@@ -150,6 +172,7 @@ class Renewal:
         self._coming_seen = change_mark(coming.place_of(self._run_dir))
 
     def __call__(self) -> list[Child] | None:
+        """Return the new list of children if something has changed, otherwise None."""
         if (mark := change_mark(self._path)) != self._seen:
             self._seen = mark
             coming.forget(self._run_dir)
@@ -163,7 +186,7 @@ class Renewal:
         return None
 
     def heartbeats(self) -> Collection[tuple[str, int]]:
-        """Addresses and ports of this node on which its engine receives them."""
+        """Return the addresses and ports on which this node's engine receives heartbeats."""
         links = [link for link in self._chosen.my_links if not isinstance(link, settings.SerialLink)]
         return (
             {(link.addresses[self._chosen.node], link.port) for link in links}
@@ -172,8 +195,11 @@ class Renewal:
         )
 
     def _own(self) -> list[Child] | None:
-        """The children after somebody has changed the tables `console` or `store` of quorate.toml, which count at once. None: they are
-        unchanged, or the file cannot be read."""
+        """Return the children after an edit of the `console` or `store` table in quorate.toml, which takes effect at
+        once.
+
+        Return None if both tables are unchanged, or if the file cannot be read.
+        """
         try:
             file = places.load_settings(self._config)
         except (places.PlaceError, settings.SettingsError) as error:
@@ -230,14 +256,17 @@ def _speak_etcd(chosen: settings.Settings, sockets: Mapping[str, socket.socket])
 
 
 def _show(chosen: settings.Settings, config: Path, sockets: Mapping[str, socket.socket]) -> int:
-    """Run the console. It prepares much, when the manager has its first decisions to make: the others go first until it serves."""
+    """Run the web console.
+
+    Its startup is expensive and coincides with the manager's first decisions, so it loads at a lower priority.
+    """
     os.environ["QUORATE_CONFIG"] = str(config)
     priority = os.getpriority(os.PRIO_PROCESS, 0)
     os.setpriority(os.PRIO_PROCESS, 0, max(priority, _LOADING_NICE))
-    gc.disable()  # until it has loaded all
+    gc.disable()  # Until everything is loaded.
     importlib.import_module("quorate.console.process")
     try:
         os.setpriority(os.PRIO_PROCESS, 0, priority)
     except PermissionError:
-        pass  # not root: it stays so
+        pass  # Only root may raise the priority again.
     return _call("quorate.console.process", chosen, WITHOUT_RIGHTS["console"], sockets)

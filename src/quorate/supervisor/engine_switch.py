@@ -1,8 +1,9 @@
-"""The engine that a running node is to have: what its manager writes and its supervisor obeys.
+"""Switches a running node to another engine (messaging layer). The manager writes a request file, and the supervisor
+acts on it.
 
-The word stands in the run directory, so it is gone with the boot. The manager takes it back when the nodes do not meet on the new
-engine. If no manager can, the supervisor does after `UNAGREED_NS`: by then the cluster has agreed on the engine, or the manager has said
-again that it is to stay.
+The file is in the run directory, so it does not survive a reboot. The manager reverts the request if the nodes do not
+find each other on the new engine. If no manager can, the supervisor reverts it after `UNAGREED_NS`. By then the cluster
+has either agreed on the engine, or the manager has repeated the request.
 """
 
 from __future__ import annotations
@@ -20,13 +21,15 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_json
 
 UNAGREED_NS = 60 * SECOND
-_LOOK_NS = 100 * MILLISECOND  # while a change is not over
+_LOOK_NS = 100 * MILLISECOND  # The poll interval while a switch is in progress.
 _FILES_NS = SECOND
 Programs = list[tuple[str, list[str]]]
 
 
 def programs(engine: str, config: Path) -> Programs:
-    """The engine's, and Corosync's own if it is ours to run, which goes first. Raises PlaceError."""
+    """Return the name and command line of the engine process, preceded by Corosync's if quorate runs it. Raises
+    PlaceError.
+    """
     corosync = [] if engine == "heartbeat" else corosync_process.children()
     return [*(("corosync", command) for command in corosync), ("engine", engine_program(engine, config))]
 
@@ -40,13 +43,15 @@ def program(module: str, config: Path, *more: str) -> list[str]:
 
 
 class EngineSwitch:
-    """Decides when the supervisor changes the engine. Call `is_due` now and then, and when it is, `programs` once the former ones have
-    ended. `next_engine`: that may have to run in a moment; "": none."""
+    """Decides when the supervisor switches the engine.
+
+    Poll `is_due`. When it returns True, stop the old engine processes and then call `programs`.
+    """
 
     def __init__(self, chosen: settings.Settings, config: Path, log: Log) -> None:
         self.engine = chosen.engine
-        self.next_engine = ""
-        self._agreed = chosen.engine  # at the last look
+        self.next_engine = ""  # The engine that may have to be started shortly; "" if none.
+        self._agreed = chosen.engine  # The engine in the agreed settings at the last check.
         self._files_at = 0
         self._config, self._log = config, log
         self._path = places.places(chosen).run / NAME
@@ -73,11 +78,13 @@ class EngineSwitch:
             "settings",
             {"advice": f"the cluster has not agreed on {self.engine}; {self._agreed} is started again"},
         )
-        self._began = now  # where it cannot be written, once more
+        self._began = now  # If the file cannot be written, try again after another timeout.
         return self._take_back(self._agreed, now) and self.is_due(now)
 
     def manager_ended(self, now: int) -> None:
-        """The next one knows nothing of a change that is not agreed on: it is taken back, and the other nodes miss this one."""
+        """Revert a switch that is not agreed yet, because the next manager will know nothing of it. The other nodes
+        then see this one as missing.
+        """
         if self._wanted is not None and self._wanted.engine != (agreed := self._of_files()):
             self._take_back(agreed, now)
 
@@ -90,18 +97,20 @@ class EngineSwitch:
         return True
 
     def spare(self) -> list[str]:
-        """The program of `next_engine`."""
+        """Return the command line of `next_engine`."""
         return engine_program(self.next_engine, self._config)
 
     def next_at(self, now: int) -> int | None:
-        """The time to look again, while a change is ahead or not over."""
+        """Return when to poll again while a switch is scheduled or in progress, otherwise None."""
         wanted = self._wanted
         if wanted is None or now > wanted.at + UNAGREED_NS:
             return None
         return wanted.at if now < wanted.at else now + _LOOK_NS
 
     def programs(self) -> Programs:
-        """The programs of the engine that is wanted; where it cannot be started, nothing, and the manager takes its word back."""
+        """Switch to the requested engine, and return its programs. If it cannot be started, return none; the manager
+        then reverts its request.
+        """
         assert self._wanted is not None
         self.engine = self._wanted.engine
         try:

@@ -1,9 +1,10 @@
-"""The wait for the first heartbeat link, at the start of a node whose addresses and serial devices are all missing.
+"""Waits for the first heartbeat link when a node starts and all its addresses and serial devices are missing.
 
-Nothing else starts meanwhile: a node without any link would take the other nodes for lost, and might fence them. No watchdog is armed.
+Nothing else is started in the meantime, because a node without any link would consider the other nodes lost and might
+fence them. No watchdog is armed.
 
-An address that the cluster has agreed on is late, and the wait for it has no end. Any other address may be a typo, so the start fails after
-a short time, which is enough for IPv6 to finish its duplicate address detection.
+An address that the cluster has agreed on is merely late, so the node waits for it indefinitely. Any other address may
+be a typo, so the start fails after a short time, which is long enough for IPv6 duplicate address detection.
 """
 
 from __future__ import annotations
@@ -29,10 +30,12 @@ _SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGHUP})
 def wait_for_first_link(
     chosen: settings.Settings, config: Path, log: Log, notifier: Notifier
 ) -> settings.Settings | None:
-    """Return the settings to start with as soon as a link can be opened, or None if the node is told to stop before.
+    """Return the settings to start with as soon as a link can be opened, or None if a stop signal arrives first.
 
-    The file is read again when it changes, so that a wrong address can be corrected meanwhile. Raises LinkError if the addresses stay
-    missing and the cluster has never used them, and what `node_settings` raises."""
+    The settings file is reread when it changes, so that a wrong address can be corrected during the wait. Raises
+    LinkError if the addresses stay missing and the cluster has never used them, and whatever
+    `kept_settings.node_settings` raises.
+    """
     where, began, mark, logged = places.places(chosen), clock.now(), places.change_mark(config), ""
     former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
@@ -61,7 +64,10 @@ def wait_for_first_link(
 
 
 def missing_links(chosen: settings.Settings) -> str:
-    """Return why no link can be opened yet. It is "" if one can, and if waiting would not help: the engine then reports the error."""
+    """Return why no link can be opened yet.
+
+    Return "" if one can, and also if waiting would not help; the engine then reports the error.
+    """
     errors = []
     for link in make_links(Agreed.of(chosen), chosen.node_id) if chosen.engine == "heartbeat" else ():
         try:
@@ -75,7 +81,7 @@ def missing_links(chosen: settings.Settings) -> str:
 
 
 def _has_agreed_link(chosen: settings.Settings, state: Path) -> bool:
-    """Return whether the settings that the cluster has agreed on have one of this node's addresses or devices."""
+    """Return whether the settings that the cluster has agreed on contain one of this node's addresses or devices."""
     agreed = kept_settings.kept(state)
     name = None if agreed is None else agreed.name_of(chosen.node_id)
     if agreed is None or name is None:

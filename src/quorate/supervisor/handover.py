@@ -1,9 +1,11 @@
-"""One supervisor becomes the next: the process executes the installed program in its own place.
+"""Hands a running node over to a new supervisor during `quorate reload`: the process execs the installed version.
 
-So it stays what systemd watches, and the parent of its children, which run on: no moment comes in which the kernel or systemd could take
-this node for one without its guardian. What the next one must know stands in a file. Where the next program cannot even be loaded, because
-its files have gone meanwhile, it is tried again until it can: the node's engine and its watchdog see to it that a manager which ends or
-hangs in that time has its consequences.
+The PID stays the same, so the supervisor remains the process that systemd watches and the parent of its children, which
+keep running. At no point can the kernel or systemd see the node without a supervisor. The state that the new supervisor
+needs is passed in a file.
+
+If the new version cannot even be imported because its files have disappeared, the exec is retried until it can. During
+that time the node's engine and watchdog ensure that a manager that exits or hangs is still dealt with.
 """
 
 from __future__ import annotations
@@ -22,7 +24,8 @@ from .children import Child
 from .listeners import Handed
 
 NAME = "handover"
-HELD = frozenset({*STOPS, signal.SIGHUP, signal.SIGCHLD})  # what comes meanwhile waits for the next supervisor
+# These stay pending until the new supervisor handles them.
+HELD = frozenset({*STOPS, signal.SIGHUP, signal.SIGCHLD})
 # The installed version may be an earlier release, so this imports the module by the name that all releases have.
 _SELF = """\
 import os, sys, time
@@ -40,11 +43,11 @@ sys.exit(supervisor())
 
 
 class Kept(msgspec.Struct, frozen=True, kw_only=True):
-    """What counts of a child. `program`: of one that is no fork."""
+    """The state of a child process that is handed over."""
 
     name: str
-    program: list[str]
-    process: int
+    program: list[str]  # Its command line; empty for a fork.
+    process: int  # Its PID.
     started_at: int
     failures: int
     failed_at: list[int]
@@ -52,14 +55,14 @@ class Kept(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Handover(msgspec.Struct, frozen=True, kw_only=True):
-    """What a supervisor hands to the next one. `lock`: the descriptor that holds the run directory. `notify`: systemd's address.
-    `listeners`: none for a release that does not know them, whose processes bind their own."""
+    """The state that a supervisor passes to the next one."""
 
     config: str
-    lock: int
-    notify: str
-    request: str
+    lock: int  # The file descriptor that holds the lock on the run directory.
+    notify: str  # The address of systemd's notification socket.
+    request: str  # The id of the reload request.
     children: tuple[Kept, ...]
+    # Empty for a release that cannot inherit sockets; its processes bind their own.
     listeners: tuple[Handed, ...] = ()
 
 
@@ -76,7 +79,9 @@ def kept(child: Child) -> Kept:
 
 
 def hand_over(run: Path, python: str, handover: Handover) -> None:
-    """Execute the next supervisor in place of this one. Returns only by OSError: then nothing has changed."""
+    """Exec the next supervisor in place of this one. This ends only by raising OSError, in which case nothing has
+    changed.
+    """
     path = run / NAME
     path.unlink(missing_ok=True)
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
@@ -94,5 +99,5 @@ def hand_over(run: Path, python: str, handover: Handover) -> None:
 
 
 def read(path: Path) -> Handover:
-    """Read what the former supervisor has handed over. Raises OSError, msgspec.MsgspecError."""
+    """Read the state that the previous supervisor has handed over. Raises OSError, msgspec.MsgspecError."""
     return decode_json(path.read_bytes(), Handover)

@@ -1,8 +1,10 @@
-"""The listening sockets of this node's processes. The supervisor has them, so their ports stay taken while a process ends and the next one
-begins, and over a reload: the next supervisor gets them with the handover.
+"""The listening sockets of this node's processes.
 
-One that cannot be bound, because another program has the port, is tried again. A name for the console's tells its sessions whether it is
-still the same (`host/listening`).
+The supervisor owns them, so their ports stay bound while a process restarts. They also survive a reload, because the
+next supervisor inherits them.
+
+If a port is in use by another program, binding it is retried. The console's socket is given an identifier, by which its
+sessions can tell whether it is still the same socket (`host/listening`).
 """
 
 from __future__ import annotations
@@ -22,16 +24,17 @@ Address = tuple[str, int]
 
 
 class Handed(msgspec.Struct, frozen=True, kw_only=True):
-    """A socket on its way to the next supervisor. `number`: its descriptor."""
+    """A socket that is passed to the next supervisor."""
 
     name: str
     address: Address
-    number: int
+    number: int  # Its file descriptor.
 
 
 class Listeners:
-    """The listening sockets that the supervisor keeps bound for its children. `former`: what the supervisor before this one has handed
-    over."""
+    """The listening sockets that the supervisor keeps bound for its children. `inherited` are those from the previous
+    supervisor.
+    """
 
     def __init__(self, run: Path, log: Log, former: Iterable[Handed] = ()) -> None:
         self._run, self._log = run, log
@@ -45,7 +48,7 @@ class Listeners:
             forget_place(run)
 
     def keep(self, wanted: Mapping[str, Address]) -> frozenset[str]:
-        """Bind what is not bound yet, and return the names of those that are new."""
+        """Bind the addresses that are not bound yet, and return the names of the new sockets."""
         new = set()
         for name, address in wanted.items():
             if name in self._bound and self._bound[name][0] != address:
@@ -55,8 +58,11 @@ class Listeners:
         return frozenset(new)
 
     def guard(self, wanted: Collection[Address]) -> None:
-        """The ports on which the engine receives heartbeats, also while there is none. One that cannot be guarded yet, because its address
-        is missing or an engine of an earlier release has it, is tried again."""
+        """Reserve the ports on which the engine receives heartbeats, also while no engine runs.
+
+        A port cannot be reserved while its address is missing or an engine of an older release has it. It is tried
+        again at the next call.
+        """
         for address in self._guards.keys() - set(wanted):
             self._guards.pop(address).close()
         for address in set(wanted) - self._guards.keys():
@@ -64,22 +70,23 @@ class Listeners:
                 self._guards[address] = guard(*address)
 
     def keep_only(self, names: Collection[str]) -> None:
-        """The settings want no others."""
+        """Close all sockets except the named ones, because the settings no longer need them."""
         for name in self._bound.keys() - set(names):
             self._close(name)
 
     def of(self, wanted: Mapping[str, Address]) -> dict[str, socket.socket]:
-        """The wanted sockets that are bound."""
+        """Return the bound sockets for these addresses, by name."""
         return {name: self._bound[name][1] for name in wanted if name in self._bound}
 
     def close_others(self, wanted: Mapping[str, Address]) -> None:
-        """Close the other sockets in a fork that has no use for them: it would keep the ports taken."""
+        """In a forked child, close the sockets that it does not use. It would otherwise keep their ports bound."""
         for name, (_, each) in self._bound.items():
             if name not in wanted:
                 each.close()
         self.guard(())
 
     def handed(self) -> tuple[Handed, ...]:
+        """Return the bound sockets in the form in which they are passed to the next supervisor."""
         return tuple(
             Handed(name=name, address=address, number=each.fileno()) for name, (address, each) in self._bound.items()
         )

@@ -1,4 +1,4 @@
-"""What systemd is told of the node (`Type=notify`): that it runs, that it stops, and its state in words for `systemctl status`."""
+"""Notifies systemd (`Type=notify`) that the node is ready or stopping, and sets the status text for `systemctl status`."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from collections.abc import Sequence
 
 
 class Notifier:
-    """Tells systemd the state of the node. It is silent where nobody listens. Texts go out once, when they change. `nodes`: the names, in
-    the order of the settings."""
+    """Sends the node's state to systemd. It does nothing if there is no notification socket, and sends a status text
+    only when it changes.
+
+    `nodes` has the node names in the order of the settings.
+    """
 
     def __init__(self, address: str | None, nodes: Sequence[str] = ()) -> None:
         self.nodes = nodes
@@ -20,11 +23,15 @@ class Notifier:
 
     @classmethod
     def from_environment(cls, nodes: Sequence[str]) -> Notifier:
-        """Takes the address out, so that no child speaks for the node."""
+        """Create a notifier from `NOTIFY_SOCKET`, and remove the variable so that no child notifies on behalf of the
+        node.
+        """
         return cls(os.environ.pop("NOTIFY_SOCKET", None), nodes)
 
     def sees(self, view: int) -> None:
-        """The members of the manager's view, a bit for each node. The node runs when it has one."""
+        """Report the members of the manager's view (membership), given as one bit per node. The node is ready once it
+        has a view.
+        """
         members = [name for place, name in enumerate(self.nodes) if view >> place & 1]
         if not members:
             return self.waits("Looks for the other nodes")
@@ -33,7 +40,7 @@ class Notifier:
         self._say(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *ready)
 
     def waits(self, what: str, *, is_ready: bool = False) -> None:
-        """Show what the node waits for. With `is_ready`, systemd stops waiting for the node's start."""
+        """Report what the node is waiting for. With `is_ready`, systemd stops waiting for the unit to start."""
         ready = ["READY=1"] if is_ready and not self._is_ready else []
         self._is_ready = self._is_ready or is_ready
         self._say(what, *ready)
@@ -47,9 +54,9 @@ class Notifier:
         self._status = status
         message = "\n".join([*variables, f"STATUS={status}"]).encode()
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as connection:
-            connection.setblocking(False)  # the guardian of a node waits for nobody
+            connection.setblocking(False)  # The supervisor must never block.
             try:
                 connection.sendto(message, self._address)
             except OSError:
-                self._status = ""  # said again at the next look
+                self._status = ""  # Send it again at the next check.
                 self._is_ready = self._is_ready and "READY=1" not in variables

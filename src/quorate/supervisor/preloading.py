@@ -1,10 +1,11 @@
-"""What the supervisor loads before it forks the other processes.
+"""Imports modules in the supervisor before it forks the other processes.
 
-A fork that imports a module itself gets copies of most memory pages: each name and type that is there already is counted once more, and
-the count is kept beside it. So the modules of all forks are loaded first, and their pages are shared.
+A fork that imports a module itself ends up with private copies of most memory pages: the import changes the reference
+counts of existing names and types, and those counts are stored in the objects. So the modules of all forks are imported
+first, and their pages stay shared.
 
-An upgrade replaces the files under a running node. A scheduler that decides for the first time, or a manager that is started again, must
-not mix two versions. This is the other reason to load early what is needed later.
+There is a second reason to import early. An upgrade replaces the files under a running node, and a scheduler that runs
+for the first time, or a restarted manager, must not mix two versions.
 """
 
 from __future__ import annotations
@@ -60,27 +61,30 @@ _SHARED = (
     "quorate.tools.server",
     "zoneinfo",
 )
+# These are imported late, because they are large and nothing waits for them.
 CONSOLE = (
     "quorate.peer_requests.console",
     "quorate.peer_requests.visitors.login_socket",
     "quorate.peer_requests.visitors.console_socket",
     "quorate.console.preloaded",
-)  # late: nothing waits for it, and it is large
+)
 
 STORE = ("quorate.store.process",)
 ETCD = ("quorate.store.etcd.process", "quorate.model.words.english.store")
 
 
 def shared_by(chosen: settings.Settings) -> tuple[str, ...]:
-    """What is loaded before the forks."""
+    """Return the modules to import before forking."""
     kinds = {arbiter.kind for arbiter in chosen.arbiters if arbiter.nature is not Nature.POSTPONE}
     remotes = ("quorate.host.remote.calls",) if _may_have_remotes(places.places(chosen).state / "cib") else ()
     return (*_SHARED, *(f"quorate.host.arbiters.{kind}" for kind in sorted(kinds)), *remotes)
 
 
 def load(modules: Iterable[str]) -> None:
-    """Import modules for the forks that come next. No garbage is collected: that takes time, and each fork would fill the gaps in copies of
-    its own."""
+    """Import modules for the forks that follow.
+
+    No garbage is collected: that takes time, and each fork would fill the freed gaps and so copy those pages.
+    """
     gc.disable()
     try:
         for module in modules:
@@ -92,25 +96,30 @@ def load(modules: Iterable[str]) -> None:
 
 
 def _forget_lookups() -> None:
-    """Clear Python's cache of attribute look-ups. Python keeps the names of attributes that it has looked up last. A fork that looks up
-    others would release these, and copy the page of each one. From 3.12 on, nothing is counted in such names."""
+    """Clear Python's cache of attribute lookups.
+
+    The cache holds references to the most recently used attribute names. A fork that looks up other names would release
+    these, and so copy the page of each. From Python 3.12 on, such names have no reference count.
+    """
     if sys.version_info < (3, 12):
         sys._clear_type_cache()
 
 
 def load_late(modules: tuple[str, ...]) -> None:
-    """Import modules for one fork. What is wrong with them is its own affair: it tries again, and its end is told."""
+    """Import modules for one fork. Errors are ignored: the fork imports them again, and its exit is logged if that
+    fails.
+    """
     if any(module not in sys.modules for module in modules):
         with contextlib.suppress(Exception):
             load(modules)
 
 
 def _may_have_remotes(stored: Path) -> bool:
-    """Whether the configuration that is stored there, or a change of it, speaks of remote nodes."""
+    """Return whether the stored configuration or its journal mentions remote nodes."""
     for path in stored.glob("*"):
         try:
             if b"remote" in path.read_bytes():
                 return True
         except OSError:
-            pass  # the manager has just dropped it, or will say what is wrong with it
+            pass  # The manager has just deleted the file, or will report the problem itself.
     return False

@@ -1,6 +1,8 @@
-"""How `quorate reload` and the supervisor speak: each writes one small file in the run directory, whole or not at all.
+"""The protocol between `quorate reload` and the supervisor. Each of them atomically writes one small file in the run
+directory.
 
-The command says which installation is to take over. The supervisor says what runs, and how far a reload is.
+The command's file names the installation that should take over. The supervisor's file says what is running, and how far
+a reload has come.
 """
 
 from __future__ import annotations
@@ -17,50 +19,47 @@ from quorate.host import run_reserve
 from quorate.host.places import change_mark
 from quorate.model.untrusted import decode_json
 
-FORMAT = 1  # of what one supervisor hands to the next (`handover`); one that does not know it cannot take over
+FORMAT = 1  # The version of the `handover` format. A release that does not know it cannot take over.
 _ASKED, _TOLD = "reload", "supervisor"
 _T = TypeVar("_T")
 
 
 class ReloadRequest(msgspec.Struct, frozen=True):
-    """A request for a reload. `python`: the interpreter of the installation that is to take over. `takes_sockets`: it goes on with the
-    listening sockets."""
+    """A request for a reload."""
 
-    request: str
-    python: str
-    takes_sockets: bool = False
+    request: str  # The id of the request.
+    python: str  # The interpreter of the installation that should take over.
+    takes_sockets: bool = False  # That installation can inherit the listening sockets.
 
 
 class SupervisorStatus(msgspec.Struct, frozen=True):
-    """What the supervisor says of itself and of its last reload. `engine_at`: when the engine was started in place of another one
-    (BOOTTIME), 0 if it was not. The rest is about the last reload: `step` is what is done now, `problems` what was not done, and why.
-    `has_begun`: the next supervisor runs; until then nothing has changed."""
+    """The supervisor's status. The fields from `request` on describe the last reload."""
 
-    process: int
+    process: int  # The supervisor's PID.
     version: str = __version__
     format: int = FORMAT
-    engine_at: int = 0
+    engine_at: int = 0  # When the engine was started to replace another one, in BOOTTIME ns; 0 if it was not.
     request: str = ""
-    step: str = ""
-    problems: tuple[str, ...] = ()
-    has_begun: bool = False
+    step: str = ""  # The step in progress.
+    problems: tuple[str, ...] = ()  # What could not be done, and why.
+    has_begun: bool = False  # The new supervisor is running. Until then nothing has changed.
     is_over: bool = True
 
 
 class Reloads:
-    """The supervisor's end."""
+    """The supervisor's end of the protocol."""
 
     def __init__(self, run: Path) -> None:
         self._run = run
-        self._mark = change_mark(run / _ASKED)  # what a former run was asked
+        self._mark = change_mark(run / _ASKED)  # Ignore a request that was meant for a previous run.
         self.told = SupervisorStatus(os.getpid())
 
     def begin(self) -> None:
-        """Write the supervisor's first report. Raises OSError."""
+        """Write the supervisor's first status. Raises OSError."""
         run_reserve.write(self._run / _TOLD, msgspec.json.encode(self.told), 0o600)
 
     def asked(self) -> ReloadRequest | None:
-        """What was not asked before."""
+        """Return the reload request if there is a new one, otherwise None."""
         mark = change_mark(self._run / _ASKED)
         if mark == self._mark:
             return None
@@ -74,7 +73,7 @@ class Reloads:
         try:
             run_reserve.write(self._run / _TOLD, msgspec.json.encode(told), 0o600)
         except OSError:
-            return  # the command gives up waiting; the log has the same
+            return  # The command will time out, and the log has the same information.
 
 
 def ask(run: Path, asked: ReloadRequest) -> None:
@@ -83,7 +82,7 @@ def ask(run: Path, asked: ReloadRequest) -> None:
 
 
 def told(run: Path) -> SupervisorStatus | None:
-    """Read the supervisor's report. None where a supervisor runs that cannot be reloaded, or none."""
+    """Read the supervisor's status. Return None if no supervisor is running, or if it does not support reloading."""
     return _read(run / _TOLD, SupervisorStatus)
 
 

@@ -1,4 +1,6 @@
-"""The next supervisor, in the place and the process of the former one (`handover`)."""
+"""The entry point of the new supervisor after a reload. It runs in the same process as the previous one (see
+`handover`).
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,9 @@ from . import handover, preloading, run
 
 
 def main(path: str) -> Callable[[], int]:
-    """What guards the node from now on, ready to be called. Whatever this raises, it can be tried again."""
+    """Build the new supervisor from the handover file at `path`, and return its `run` method. If this raises, it can
+    safely be retried.
+    """
     warning = builds.pin()
     former = handover.read(Path(path))
     config = Path(former.config)

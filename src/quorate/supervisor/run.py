@@ -1,6 +1,7 @@
-"""`quorate run`: looks whether the node can run here, then guards its processes (`supervisor`).
+"""The command `quorate run`: it checks that the node can run here, and then supervises its processes (`supervisor`).
 
-Exit codes: 0 left, 70 the manager failed again and again, 75 the node had to go down, 78 the configuration.
+Exit codes: 0 if the node left the cluster, 70 if the manager failed repeatedly, 75 if the node had to go down, 78 for a
+configuration error.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from .notify import Notifier
 from .succession import Succession
 from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT, Supervisor
 
-_ENDING_NS = 3 * SECOND  # for a former supervisor
+_ENDING_NS = 3 * SECOND  # How long to wait for a previous supervisor to exit.
 
 
 class _RunsAlready(places.PlaceError):
@@ -39,8 +40,11 @@ class _RunsAlready(places.PlaceError):
 
 
 def _warn_newcomer(chosen: settings.Settings, log: Log) -> None:
-    """Log what is not safe yet, at the first start of a node. Later it is the doctor's to say, and the status carries banners."""
-    doctor = importlib.import_module("quorate.core.doctor")  # a large part of the core, needed once in a node's life
+    """Log the unsafe settings at a node's first start. Later, `quorate doctor` and the banners in the status report
+    them.
+    """
+    # This imports much of the core, and is needed only at the first start.
+    doctor = importlib.import_module("quorate.core.doctor")
     for finding in doctor.examine(doctor.Facts(settings=chosen)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
             log.write("warning", "not-safe-yet", {"what": finding.what, "remedy": finding.remedy})
@@ -55,7 +59,9 @@ def _lock(descriptor: int) -> bool:
 
 
 def _hold(where: places.Places) -> int:
-    """One supervisor for a run directory; one that is just ending is waited for. Returns the descriptor that holds the lock."""
+    """Take the lock that allows one supervisor per run directory, and return its file descriptor. Wait briefly for a
+    supervisor that is exiting.
+    """
     descriptor = os.open(where.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     until = clock.now() + _ENDING_NS
     while not (is_held := _lock(descriptor)) and clock.now() < until:
@@ -72,8 +78,10 @@ def _hold(where: places.Places) -> int:
 
 
 def _check_keys(path: Path) -> None:
-    """Check the key file in a process of its own: what is forked from this one, the console without rights among them, finds no key in its
-    memory. Raises AuthKeyError."""
+    """Check the key file in a separate process. Raises AuthKeyError.
+
+    No key may enter this process's memory, because its forks, including the unprivileged console, would inherit it.
+    """
     reader, writer = os.pipe()
     process = os.fork()
     if process == 0:
@@ -96,7 +104,7 @@ def _check_keys(path: Path) -> None:
 
 def run_node(config: str | None) -> int:
     """Run the supervisor with the quorate.toml at `config` (None: the default), and return its exit code."""
-    os.umask(places.UMASK)  # also of all that it starts
+    os.umask(places.UMASK)  # All children inherit it.
     path = places.config_path(config).absolute()
     where = None
     try:
@@ -104,7 +112,7 @@ def run_node(config: str | None) -> int:
         where = places.places(chosen)
         state_format.check(where.state)
         places.make_places(where)
-        if chosen.engine == "heartbeat":  # Corosync has a key of its own
+        if chosen.engine == "heartbeat":  # Corosync has its own key.
             _check_keys(Path(chosen.key_file))
         else:
             corosync_process.check(chosen)
@@ -143,8 +151,11 @@ def _supervise(chosen: settings.Settings, config: Path, lock: int, log: Log) -> 
 def supervisor_of(
     chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None
 ) -> Supervisor:
-    """Build the supervisor of a node. `lock`: the descriptor that holds the run directory. `former`: what the supervisor before this one
-    has handed over."""
+    """Build the supervisor of a node.
+
+    `lock` is the file descriptor that holds the lock on the run directory. `inherited` is the state from the previous
+    supervisor after a reload.
+    """
     switch = engine_switch.EngineSwitch(chosen, config, log)
     notifier = Notifier.from_environment(names(chosen))
     renewal = Renewal(chosen, config, log, switch, notifier)

@@ -1,7 +1,8 @@
-"""The supervisor's part in a reload: asked for it, it tries the installed files, then makes way for them (`handover`).
+"""The supervisor's part in `quorate reload`.
 
-The next supervisor goes on with the same object's work: it replaces the other processes (`Replacement`). Each step is told to the command
-that waits (`reloading`). Until the supervisor has made way, whatever fails leaves all as it was.
+On a request, the running supervisor tests the installed version (`trial`) and then execs it (`handover`). The new
+supervisor continues the reload by replacing the other processes (`Replacement`). Each step is reported to the waiting
+command (`reloading`). Any failure before the exec leaves everything unchanged.
 """
 
 from __future__ import annotations
@@ -25,19 +26,22 @@ from .children import Child, send
 from .handover import HELD, Handover, hand_over, kept
 from .listeners import Listeners
 
-# Starts new processes after a reload, in the place of those that the former supervisor has left, one after the other.
-# First the engine, then the manager with its scheduler, each time waiting until the node is in its view again; then what watches over the
-# node, then what only serves commands. A program is ready before the former one ends. What does not get ready is told, and the former one
-# goes on: it can do all that it could before.
+# After a reload, the processes of the previous supervisor are replaced one at a time.
+# The engine comes first, then the manager with its scheduler; after each, the node must be back in its view
+# (membership). Then come the
+# disk processes and the watchdog feeder, and last the processes that only serve requests.
+# A new program must be ready before the old one is stopped. If it does not get ready, that is reported and the old one
+# keeps running, fully
+# functional.
 
 
-LOOK_NS = 20 * MILLISECOND  # how often to go on
+LOOK_NS = 20 * MILLISECOND  # The interval between two steps.
 _NEXT = "next "
-_READY_NS = 120 * SECOND  # a program is given so long to load
+_READY_NS = 120 * SECOND  # How long a program may take to load.
 _ENDING_NS = {"engine": 800 * MILLISECOND}
 _ENDING_NS_DEFAULT = 5 * SECOND
-_NOTICED_NS = 2 * SECOND  # by then the manager has missed its engine
-_BACK_NS = 60 * SECOND  # then the view may have changed for another reason
+_NOTICED_NS = 2 * SECOND  # By then the manager has noticed that its engine is gone.
+_BACK_NS = 60 * SECOND  # The longest wait for the old view to return; it may have changed for another reason.
 _FIRST = ("engine", "manager", "disk-", "watchdog")
 
 _Steps = Generator[None, None, None]
@@ -48,15 +52,20 @@ def _place(name: str) -> int:
 
 
 class Replacement:
-    """Replaces the former supervisor's processes. Call `turn(now)` every `LOOK_NS` until `is_over`. `step` says what is done, `problems`
-    what was not. While `is_between`, the former engine has ended and the next one waits for its `GO`: this must be gone through with."""
+    """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_over`.
+
+    `step` names the process that is being replaced, and `problems` lists what failed.
+
+    While `is_between_engines` is true, the old engine has been stopped and the new one is waiting for its `GO` signal.
+    That step must be completed.
+    """
 
     def __init__(self, children: dict[str, Child], start: Callable[[Child], None], stamp: StampReader) -> None:
         self.step = ""
         self.problems: list[str] = []
         self.is_over = self.is_between = False
         self._children, self._start, self._stamp = children, start, stamp
-        self._former = {  # Corosync is no program of this package
+        self._former = {  # Corosync is not part of this package, so it is not replaced.
             name: child.process
             for name, child in children.items()
             if child.process and not child.is_over and name != "corosync"
@@ -86,15 +95,19 @@ class Replacement:
                 yield from self._program(name, HAND_OVER)
             elif name.startswith("disk-"):
                 yield from self._program(name)
-            elif name != "scheduler":  # that one goes with the manager
+            elif name != "scheduler":  # The scheduler is replaced together with the manager.
                 yield from self._fork(name)
         self.step = ""
 
     def _lacks_renewals(self) -> bool:
-        """Return whether the node has a feeder, and still the former engine, which may tell it no renewals."""
+        """Return whether the node has a watchdog feeder and still runs the old engine.
+
+        That engine may not give the feeder the renewals (proof of contact with other nodes) that it needs.
+        """
         return "watchdog" in self._children and "engine" in self._former and not self._is_new("engine")
 
     def _view(self) -> int:
+        """Return the current manager's view, one bit per node; 0 if it has not published one."""
         read = self._stamp.read_all()
         return 0 if read is None or read[0] != self._children["manager"].process else read[2]
 
@@ -120,7 +133,7 @@ class Replacement:
         return self._children[name].process not in (0, self._former[name])
 
     def _renew(self, name: str, number: signal.Signals) -> None:
-        """Have a former process end. It is started again from the new files when it has ended."""
+        """Send a signal to an old process. When it has exited, the supervisor restarts it from the new files."""
         child = self._children.get(name)
         if child is not None and child.process == self._former.get(name):
             child.is_renewed = True
@@ -132,7 +145,7 @@ class Replacement:
         self._renew(name, signal.SIGKILL)
 
     def _program(self, name: str, end: signal.Signals = signal.SIGTERM) -> _Steps:
-        """The steps that replace one program. `end`: what tells the former one to make way."""
+        """Replace one separately executed program. `stop_signal` asks the old process to exit."""
         former = self._children[name]
         assert isinstance(former.program, list)
         program = [*former.program, "--tolerant"] if name == "engine" else former.program
@@ -141,7 +154,7 @@ class Replacement:
         self._start(following)
         yield from self._until(lambda: not following.process or is_ready(following.process), _READY_NS)
         if self._children.get(name) is not former or former.process != self._former[name]:
-            self._drop(following)  # it has ended meanwhile, and the next one runs already
+            self._drop(following)  # The old process has exited in the meantime, and has already been restarted.
             return
         if not following.process or not is_ready(following.process):
             self._drop(following)
@@ -163,7 +176,7 @@ class Replacement:
         self._children[name] = following
         following.program, following.is_over, following.waits_for = program, False, ""
         following.started_at = self._now
-        following.failed_at = [self._now]  # one that cannot start does not end the node
+        following.failed_at = [self._now]  # If it fails to start, that must not shut the node down.
         send(following.process, GO)
         self.is_between = False
 
@@ -177,8 +190,10 @@ _TRIAL_NS = 180 * SECOND
 
 
 class Succession:
-    """The supervisor's part in a reload: it makes way for the next one, or takes over from the former. `lock` and `notify`: see `Handover`.
-    `former`: what the supervisor before this one has handed over."""
+    """Runs a reload in the supervisor: it hands over to the next supervisor, or takes over from the previous one.
+
+    For `lock` and `notify`, see `Handover`. `inherited` is the state from the previous supervisor.
+    """
 
     def __init__(
         self,
@@ -199,14 +214,15 @@ class Succession:
         self._children: dict[str, Child] = {}
 
     def begin(self, children: dict[str, Child], start: Callable[[Child], None], stamp: StampReader) -> None:
-        """Take over from the former supervisor, if there was one. `children`: those that run are the former supervisor's."""
+        """Take over from the previous supervisor, if there was one, and record its running processes in `children`."""
         self._children, self._start = children, start
         if self._former is not None:
             for former in self._former.children:
                 child = children.get(former.name)
-                if child is None and former.name == "corosync":  # it runs, so it is not to be started, but it is ours
+                # It is already running, so it is not in the list, but it is our child.
+                if child is None and former.name == "corosync":
                     child = children[former.name] = Child(former.name, former.program)
-                elif child is None:  # of other settings
+                elif child is None:  # The current settings do not need it.
                     child = children[former.name] = Child(former.name, former.program, is_over=True)
                     send(former.process, signal.SIGTERM)
                 child.process, child.started_at, child.node = former.process, former.started_at, former.node
@@ -223,8 +239,11 @@ class Succession:
             )
 
     def turn(self, now: int, objection: str, is_heard: Callable[[], bool]) -> None:
-        """Take the next step of a reload, or begin one that is asked for. `objection`: why the supervisor cannot make way now. `is_heard`:
-        whether no signal waits for its answer."""
+        """Take the next step of a reload, or begin a requested one.
+
+        `blocker` says why the supervisor cannot hand over now, or is "". `are_signals_handled` returns whether no
+        signal is waiting to be handled.
+        """
         if self._replacement is not None:
             self._go_on(self._replacement, now)
         elif self._asked is not None:
@@ -251,7 +270,7 @@ class Succession:
 
     @property
     def is_replacing(self) -> bool:
-        """Processes of the former supervisor still run."""
+        """Whether processes of the previous supervisor are still being replaced."""
         return self._replacement is not None
 
     @property
@@ -270,7 +289,7 @@ class Succession:
             return
         if trial.code == 0 and not objection:
             if not is_heard():
-                return  # first that
+                return  # Handle the signal first.
             objection = self._make_way(asked, is_heard)
             if not objection:
                 return
@@ -281,7 +300,9 @@ class Succession:
         )
 
     def _make_way(self, asked: reloading.ReloadRequest, is_heard: Callable[[], bool]) -> str:
-        """Hand over to the installed version. Returns why it was not possible; "": a signal came first."""
+        """Exec the installed version. This returns only on failure: with the reason, or with "" if a signal must be
+        handled first.
+        """
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, HELD)
         try:
             if not is_heard():

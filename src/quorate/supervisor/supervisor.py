@@ -1,22 +1,27 @@
-"""The guardian of one node's processes.
+"""The supervisor: the parent process that starts, monitors and restarts the cluster processes of one node.
 
-It starts the engine (a program of its own, early, so that it stays small; so are the disk processes and the one that feeds
-the watchdog), then loads what the others share and forks
-the scheduler worker, the manager, the tool server and the courier from itself: they start in milliseconds and share their pages. A
-child that ends is started again, at once the first time, then with growing pauses; a manager whose stamp is too old
-is killed first. Services go on meanwhile: the new manager adopts them.
+It first starts the engine (messaging), the disk processes and the watchdog feeder. They are separate programs, so they
+stay small. It then imports the modules that the others share, and forks the scheduler worker, the manager (the main
+cluster process), the tool server and the peer RPC service ("courier"). These start in milliseconds and share memory
+pages.
 
-When the cluster agrees on other settings, the engine and the manager are told and go on; what else holds them (the disk processes, the
-courier) is started again, and every program finds them at its next start. Another engine is started when the former one has ended
-(`engine_switch`); the manager lives on.
+A child that exits is restarted, at once the first time and then with growing delays. A manager whose liveness timestamp
+is too old is killed first. Services keep running in the meantime, and the new manager adopts them.
 
-At a reload the supervisor makes way for the installed one (`succession`), in the same process. The others run on, and are replaced one
-after the other.
+When the cluster agrees on new settings, the engine and the manager are notified and keep running. Other processes that
+depend on the settings (the disk processes, the peer RPC service) are restarted, and every program reads the new
+settings at its next start. A different engine is started once the old one has exited (`engine_switch`); the manager
+keeps running.
 
-When the supervisor itself is killed, its children are too (parent-death signal): nothing is left without its guardian.
-Only a feeder without a watchdog stays, because nothing else would keep the node's promise to self-fence.
-SIGTERM is the clean departure: the manager empties the node, then the engine says good-bye. A second one leaves
-services running, a third kills; then an armed watchdog stays armed, and takes the node down.
+On a reload, the supervisor execs the installed version in the same process (`succession`). The children keep running
+and are replaced one at a time.
+
+If the supervisor is killed, so are its children (parent-death signal), so nothing runs unsupervised. Only a feeder
+without a watchdog stays, because nothing else would keep the node's promise to self-fence.
+
+SIGTERM is a clean shutdown: the manager moves all services off the node, and then the engine announces that it is
+leaving. A second SIGTERM leaves the services running, and a third kills the processes. In those cases an armed watchdog
+stays armed and resets the node.
 """
 
 from __future__ import annotations
@@ -48,30 +53,37 @@ from .notify import Notifier
 from .succession import Succession
 
 EXIT_LEFT = 0
-EXIT_NOT_EMPTIED = 3  # of a manager: it has left, and services may still run
+EXIT_NOT_EMPTIED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
 EXIT_INTERNAL = 70
 EXIT_NODE = 75
 EXIT_CONFIGURATION = 78
 
 _EXIT_REASONS = {EXIT_INTERNAL: "the manager failed again and again", EXIT_NODE: "the node had to go down"}
+# The delays before successive restarts of a child.
 _PAUSES_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
-_STEADY_NS = 30 * SECOND  # a child that lived so long starts afresh in the pauses
+_STEADY_NS = 30 * SECOND  # The restart delay is reset for a child that has run this long.
 _CHECK_NS = 500 * MILLISECOND
-_STARTING_NS = 30 * SECOND  # a manager that has not stamped yet
-_OOM_SCORE = -900  # of supervisor and engine: when memory runs out, others go first
-_LAST_MOMENT_NS = 2 * SECOND  # for the engine's good-bye
+_STARTING_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
+_OOM_SCORE = -900  # For the supervisor and the engine, so that the OOM killer picks other processes first.
+_LAST_MOMENT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
 _SPARE = "spare engine"
-_ENGINES_NS = 800 * MILLISECOND  # for the good-byes of an engine that another one follows
+# The time that an engine gets to announce that it is leaving when another engine replaces it.
+_ENGINES_NS = 800 * MILLISECOND
 _FORKS_THAT_OPEN_THE_LOG = ("scheduler", "courier", "store")
-_OPENING_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)  # anew, after SIGHUP
+# These reopen the log on SIGHUP.
+_OPENING_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
 _MANAGER_FAILURES_MAX = 5
 _MANAGER_FAILURES_NS = 60 * SECOND
 
 
 class Supervisor:
-    """Starts the processes of a node, and starts them again when they end. `renewed`: asked now and then; the children by other settings,
-    once the cluster has agreed on some. `switch`: says when this node is to have another engine. `heartbeats`: the addresses and ports of
-    the present one."""
+    """Starts the processes of a node, and restarts them when they exit.
+
+    * `poll_children` is called periodically. It returns the new list of children when the settings have changed,
+      otherwise None.
+    * `switch` says when this node must switch to another engine.
+    * `heartbeats` returns the heartbeat addresses and ports of the current engine.
+    """
 
     def __init__(
         self,
@@ -91,7 +103,8 @@ class Supervisor:
         self._heartbeats = heartbeats
         self._listeners = listeners or Listeners(places.places(chosen).run, log)
         self._switch = switch
-        self._engines_until: int | None = None  # the former ones have to end before the next begin
+        # Set during a switch: the old engine must exit before the new one starts.
+        self._engines_until: int | None = None
         self._renewed = renewed
         self._log = log
         self._shared = shared
@@ -102,19 +115,20 @@ class Supervisor:
         self._checked_at = clock.now()
         self._signals: list[int] = []
         self._stop_signals = StopSignals()
-        self._stop_signal: StopSignal | None = None  # the last one
+        self._stop_signal: StopSignal | None = None  # The last one received.
         self._stops = 0
-        self._exit: int | None = None
-        self._is_emptied = False  # as the manager said last
+        self._exit: int | None = None  # The supervisor's exit code, once it has decided to exit.
+        self._is_emptied = False  # The manager's last exit code said that no service runs here.
         self._wakeups, self._waker = socket.socketpair()
         self._children = {child.name: child for child in children}
 
     def run(self) -> int:
-        """Supervise until the node has left or nothing more can be done. Returns the exit code."""
+        """Supervise until the node has left the cluster or cannot continue. Return the exit code."""
         self._take_signals()
         realtime.set_oom_score(_OOM_SCORE)
         self._log.write("notice", "started", {"process": "The node", "version": __version__})
-        if self._succession is not None:  # what the former supervisor has started runs already
+        # After a reload, the previous supervisor's children are already running.
+        if self._succession is not None:
             self._succession.begin(self._children, self._start, self._stamp)
         programs = [child.name for child in self._children.values() if isinstance(child.program, list)]
         early = [
@@ -136,7 +150,7 @@ class Supervisor:
         return self._exit
 
     def _record_exit(self, code: int) -> None:
-        """Leave the reason for the doctor. A child that could not start has left its own."""
+        """Record the reason for the exit, for `quorate doctor`. A child that could not start has recorded its own."""
         if code == EXIT_LEFT:
             last_exit.clear(self._run_dir)
         elif code in _EXIT_REASONS or not last_exit.is_recorded(self._run_dir):
@@ -149,7 +163,7 @@ class Supervisor:
         try:
             self._wakeups.recv(4096)
         except BlockingIOError:
-            pass  # woken by the time
+            pass  # The timeout expired.
         now = clock.now()
         if now - self._checked_at > 2 * SECOND:
             self._awake_since = now
@@ -193,15 +207,13 @@ class Supervisor:
         signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
             signal.signal(number, lambda received, _: self._signals.append(received))
-        signal.pthread_sigmask(
-            signal.SIG_BLOCK, STOPS
-        )  # They are read with their sender. The handler is for those that came before.
-        signal.pthread_sigmask(
-            signal.SIG_UNBLOCK, HELD - STOPS
-        )  # what came while the former supervisor made way comes now
+        # Stop signals are read together with their sender. The handler is only for those that arrived earlier.
+        signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)
+        # Signals that arrived during a handover from the previous supervisor are delivered now.
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD - STOPS)
 
     def _objection(self) -> str:
-        """Why this supervisor cannot make way for the next one now."""
+        """Return why this supervisor cannot hand over to the next one now, or "" if it can."""
         if self._stops:
             return "this node is leaving the cluster"
         if self._engines_until is not None or (self._switch is not None and self._switch.next_engine):
@@ -228,7 +240,8 @@ class Supervisor:
         if self._stops < 3 and manager.process:
             pass_on(received, manager.process)
         elif self._stops == 1 and manager.start_at is not None:
-            manager.start_at = clock.now()  # between two managers: the next one empties the node
+            # No manager is running: start the next one now, so that it moves the services away.
+            manager.start_at = clock.now()
         else:
             self._exit = EXIT_LEFT
         self._log.write("notice", "stopping", {"process": "The node", "cause": received.format()})
@@ -260,7 +273,7 @@ class Supervisor:
             self._switch.manager_ended(now)
         first = not child.failed_at and now - child.started_at < _STEADY_NS
         if child.name == "engine" and code == EXIT_CONFIGURATION and first:
-            self._exit = EXIT_CONFIGURATION  # it has said why
+            self._exit = EXIT_CONFIGURATION  # The engine has logged the reason.
             return
         if now - child.started_at > _STEADY_NS:
             child.failures = 0
@@ -275,14 +288,16 @@ class Supervisor:
         if child.name == "engine" and isinstance(child.program, list) and "--tolerant" not in child.program:
             child.program.append("--tolerant")
         if child.name == "manager":
-            if "scheduler" in self._children:  # it may be busy for a manager that is gone
+            if "scheduler" in self._children:  # It may still be working for the manager that has exited.
                 send(self._children["scheduler"].process, signal.SIGKILL)
             if len(child.failed_at) > _MANAGER_FAILURES_MAX:
                 self._log.write("critical", "manager-fails", {"times": str(len(child.failed_at))})
                 self._exit = EXIT_INTERNAL
 
     def _manager_is_done(self, code: int) -> bool:
-        """The manager's end is the node's."""
+        """Set the supervisor's exit code if the manager's exit code means that the node stops. Return whether the
+        supervisor exits.
+        """
         self._is_emptied = code == EXIT_LEFT
         if code in (EXIT_LEFT, EXIT_NOT_EMPTIED) or self._stops > 1:
             self._exit = EXIT_LEFT
@@ -293,6 +308,7 @@ class Supervisor:
         return self._exit is not None
 
     def _check_stamp(self, now: int) -> None:
+        """Kill the manager if its liveness timestamp is too old, and report its membership to systemd."""
         manager = self._children["manager"]
         if not manager.process:
             if not self._stops:
@@ -311,16 +327,17 @@ class Supervisor:
             send(manager.process, signal.SIGKILL)
 
     def _check_sockets(self) -> None:
-        """Bind the ports that are missing. A child whose port was taken by another program is started again when it is free."""
+        """Bind the missing ports. A child whose port was in use by another program is restarted once the port is free."""
         self._listeners.guard(self._heartbeats())
         if self._succession is not None and self._succession.is_replacing:
-            return  # a process of an earlier release has bound its own
+            return  # A process of an older release may have bound the port itself.
         for child in self._children.values():
             if child.process and not child.is_renewed and self._listeners.keep(child.listens):
                 child.is_renewed = True
                 send(child.process, signal.SIGTERM)
 
     def _renew(self, children: list[Child]) -> None:
+        """Start, restart or stop children so that they match the list for new settings."""
         wanted = {child.name: child for child in children}
         for name, child in list(self._children.items()):
             is_same = name in wanted and child.held == wanted[name].held
@@ -328,7 +345,8 @@ class Supervisor:
                 is_renamed = child.node != wanted[name].node
                 child.program, child.node, child.held = wanted[name].program, wanted[name].node, wanted[name].held
                 child.modules, child.listens = wanted[name].modules, wanted[name].listens
-                if is_renamed and child.process:  # the next one takes part under the new name, and adopts what runs
+                # The next manager joins under the new name and adopts the services.
+                if is_renamed and child.process:
                     child.is_renewed = True
                     send(child.process, signal.SIGKILL)
             elif holds_settings(name):
@@ -337,9 +355,8 @@ class Supervisor:
                 child.is_renewed = True
                 send(child.process, signal.SIGTERM)
         for name in wanted.keys() - self._children.keys():
-            if (
-                holds_settings(name) or name == "watchdog"
-            ):  # the first arbiter needs a feeder, which stays when the last one goes
+            # The first arbiter needs a feeder. The feeder stays when the last arbiter is removed.
+            if holds_settings(name) or name == "watchdog":
                 self._children[name] = wanted[name]
                 self._start(wanted[name])
         self._listeners.keep_only({name for child in self._children.values() for name in child.listens})
@@ -355,7 +372,7 @@ class Supervisor:
             for child in engines:
                 child.is_over, child.start_at = True, None
                 send(child.process, signal.SIGTERM)
-        if any(child.process for child in engines):  # they share the links' ports
+        if any(child.process for child in engines):  # The old and the new engine use the same ports.
             if now > self._engines_until:
                 for child in engines:
                     send(child.process, signal.SIGKILL)
@@ -375,12 +392,15 @@ class Supervisor:
             else:
                 child = self._children[name] = Child(name, [*program, "--tolerant"] if name == "engine" else program)
                 self._start(child)
-            child.failed_at = [now]  # one that cannot start does not end the node: the former one comes back
+            # If it fails to start, the node must not shut down: the old engine is restored.
+            child.failed_at = [now]
         if spare is not None:
             send(spare.process, signal.SIGKILL)
 
     def _keep_spare(self, switch: engine_switch.EngineSwitch) -> None:
-        """A program takes longer to load than a cluster should be without an engine."""
+        """Keep the next engine loaded on standby, because loading takes longer than the cluster should be without an
+        engine.
+        """
         spare = self._children.get(_SPARE)
         if spare is not None and spare.waits_for != switch.next_engine:
             send(spare.process, signal.SIGKILL)
@@ -416,7 +436,7 @@ class Supervisor:
             for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
                 signal.signal(number, signal.SIG_DFL)
             if child.name in _FORKS_THAT_OPEN_THE_LOG:
-                signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until it has the log open
+                signal.signal(signal.SIGHUP, signal.SIG_IGN)  # Until it has opened the log.
             if child.waits_for:
                 signal.pthread_sigmask(signal.SIG_BLOCK, {GO})
             if child.name != "manager":
@@ -425,23 +445,27 @@ class Supervisor:
             self._waker.close()
             self._stop_signals.close()
             self._listeners.close_others(child.listens)
-            self._log.use(STANDARD_ERROR)  # each opens its own, and lets go of it when the file is rotated
+            # Each child opens the log itself, and closes it when the file is rotated.
+            self._log.use(STANDARD_ERROR)
             if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):
-                realtime.set_oom_score(0)  # what the manager starts must not outlive everything else
-            realtime.end_with_parent(
-                parent, ORPHANED if child.name == "watchdog" else signal.SIGKILL
-            )  # holds across exec
+                # Processes that the manager starts must not inherit the OOM protection.
+                realtime.set_oom_score(0)
+            # The parent-death signal is preserved across exec.
+            realtime.end_with_parent(parent, ORPHANED if child.name == "watchdog" else signal.SIGKILL)
             if isinstance(child.program, list):
                 os.execv(child.program[0], child.program)
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
             realtime.name_process(name, *sys.argv[1:])
+            # These call it themselves later: the tool server forks again, and the others are confined, before they may
+            # have threads.
             if child.name not in (
                 "tools",
                 *WITHOUT_RIGHTS,
-            ):  # before they have threads, it forks again and they are confined
+            ):
                 memory.keep_small()
             code = child.program(self._listeners.of(child.listens)) if child.listens else child.program()
-        except BaseException:  # whatever it is, this process ends here and not in the supervisor's code
+        # The child must exit here in every case, and never return into the supervisor's code.
+        except BaseException:
             traceback.print_exc()
         finally:
             sys.stdout.flush()
@@ -449,9 +473,14 @@ class Supervisor:
             os._exit(code)
 
     def _end_all(self) -> None:
-        """The engine says good-bye if the node has left, and the watchdog is disarmed if nothing runs here any more: the others
-        count on it. Otherwise the engine is silenced, as a failed node should be, and an armed watchdog strikes. A node that could
-        not start may live."""
+        """Stop all children.
+
+        If the node has left cleanly, the engine announces that. The watchdog is then disarmed only if nothing runs here
+        any more, because the other nodes rely on it.
+
+        In any other case the engine is killed without notice, as on a failed node, and an armed watchdog resets the
+        node. The exception is a node that could not start: its watchdog is disarmed.
+        """
         polite = [child for child in self._children.values() if child.name in ("corosync", "engine", "watchdog")]
         for child in self._children.values():
             gently = child in polite and self._exit == EXIT_LEFT

@@ -1,7 +1,8 @@
-"""Whether the installed files can take over a running node: asked before anything is changed.
+"""Checks, before a reload changes anything, whether the installed version can take over a running node.
 
-All that the node's processes load is loaded here, and what they read is read. `quorate reload` asks first, to say it in words; then the
-supervisor does, in a process as the next supervisor will be.
+The check imports every module that the node's processes import, and reads the files that they read. `quorate reload`
+runs it first, so that it can explain a failure. The supervisor then runs it again, in a process that is started like
+the next supervisor.
 """
 
 from __future__ import annotations
@@ -28,11 +29,13 @@ _OLDEST_PYTHON = (3, 11)
 
 
 class Unfit(Exception):
-    """One sentence with the remedy."""
+    """The installed version cannot take over. The message is one sentence that includes the remedy."""
 
 
 def examine(config: Path, format: int) -> settings.Settings:
-    """Check that this version can take the node over. `format`: of what the running supervisor hands over. Raises Unfit."""
+    """Check that this version can take over the node. `format` is the handover format of the running supervisor. Raises
+    TrialError.
+    """
     if sys.version_info < _OLDEST_PYTHON:
         raise Unfit(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
     if format != reloading.FORMAT:
@@ -66,7 +69,7 @@ def _load(modules: tuple[str, ...]) -> None:
 
 
 def _read_state(directory: Path) -> None:
-    """The newest configuration that is whole, as the next manager will."""
+    """Read the newest intact configuration, as the next manager will."""
     numbers = sorted(
         (int(match[1]) for path in directory.glob("cib-*") if (match := GENERATION_NAME.fullmatch(path.name))),
         reverse=True,
@@ -75,7 +78,7 @@ def _read_state(directory: Path) -> None:
         try:
             found = unsealed(number, (directory / f"cib-{number}.xml").read_bytes())
         except FileNotFoundError:
-            continue  # the manager has just dropped it
+            continue  # The manager has just deleted it.
         if found is not None:
             try:
                 replayed(found.xml, ())

@@ -1,1 +1,1 @@
-"""What people use: client, commands, monitor and command lines."""
+"""The user-facing tools: the client library, the commands, the monitor and the command-line interfaces."""

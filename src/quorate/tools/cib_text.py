@@ -1,4 +1,4 @@
-"""A whole CIB from a file or a pipe, read for commands that decide on it: one sentence for what is none."""
+"""Parse a complete CIB that a command has read from a file or a pipe, with a one-line error if the input is not a CIB."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from quorate.tools.failure import CommandFailed, Exit
 
 
 def root_of(data: bytes, place: str) -> etree._Element:
-    """The <cib> element. CommandFailed(DATAERR) that names the place."""
+    """Parse `data` and return its <cib> element. Any other input causes CommandFailed(DATAERR), with `source` in the
+    message.
+    """
     parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True, remove_comments=True)
     try:
         root = etree.fromstring(data, parser)

@@ -1,8 +1,9 @@
-"""Connection to the manager of this node: framed requests over `RUN_DIR/manager.sock`, blocking, with time limits.
+"""The client connection to this node's manager daemon: blocking, framed requests over `RUN_DIR/manager.sock`, with
+timeouts.
 
-Request ids are made here. When the answer to a change is lost (the manager restarts in between), the connection is made
-anew and the manager is asked with `Fate` what became of it; only a request that is unknown there is sent again, under
-the same id, so that nothing is done twice (DESIGN.md, rules of the log, 11).
+Request ids are generated here. If the reply to a change is lost because the manager restarts, the client reconnects and
+asks for the outcome with a `Fate` request. It resends the change, under the same id, only if the manager does not know
+it, so nothing is executed twice (DESIGN.md, rules of the log, 11).
 """
 
 from __future__ import annotations
@@ -27,15 +28,17 @@ from .failure import CommandFailed, Exit
 RUN_DIR_DEFAULT = "/run/quorate"
 CONFIG_BYTES_MAX = 1 << 20
 SOCKET_NAME = "manager.sock"
-CONNECT_SECONDS = 5.0  # also for a manager that has failed and is started again
+CONNECT_SECONDS = 5.0  # also how long to wait for a crashed manager to restart
 ANSWER_SECONDS = 30.0
-RECONNECT_SECONDS = 10.0  # how long a restarting manager is waited for after a lost answer
+RECONNECT_SECONDS = 10.0  # how long to wait for a restarting manager after a lost reply
 
 AnswerT = TypeVar("AnswerT", bound=msgspec.Struct)
 
 
 def run_dir(environ: Mapping[str, str]) -> str:
-    """Which node the caller means: QUORATE_RUN, else `run_dir` of the file QUORATE_CONFIG, else the default."""
+    """Return the runtime directory of the node to talk to: QUORATE_RUN, else `run_dir` in the file QUORATE_CONFIG, else
+    the default.
+    """
     if environ.get("QUORATE_RUN"):
         return environ["QUORATE_RUN"]
     path = config_file(environ)
@@ -51,7 +54,7 @@ def run_dir(environ: Mapping[str, str]) -> str:
 
 
 def raw_settings(path: str) -> dict[str, object]:
-    """What stands in a quorate.toml, sound or not. Raises OSError, ValueError."""
+    """Return the content of a quorate.toml without validating it. Raises OSError, ValueError."""
     with open(path, "rb") as file:
         return tomllib.loads(text_of(file.read(CONFIG_BYTES_MAX)))
 
@@ -61,7 +64,7 @@ def request_id() -> str:
 
 
 class Wire(Protocol):
-    """A way to a manager: a `Connection`, or what stands for one."""
+    """The interface for sending requests to a manager. `Connection` implements it over the manager's socket."""
 
     client: str
     user: str
@@ -76,7 +79,7 @@ class Wire(Protocol):
 
 
 class Connection:
-    """One connection; requests one after the other. Use as a context manager or call `close`."""
+    """A connection to the manager that sends one request at a time. Use it as a context manager, or call `close`."""
 
     def __init__(self, directory: str, *, client: str, user: str = "") -> None:
         self.path = os.path.join(directory, SOCKET_NAME)
@@ -97,7 +100,7 @@ class Connection:
             self._socket = None
 
     def new_key(self) -> str:
-        """A new key for a request that is to be done once."""
+        """Return a new id for a request that must be executed only once."""
         return request_id()
 
     def next_serial(self) -> int:
@@ -105,7 +108,9 @@ class Connection:
         return self._serial
 
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
-        """Send a request that changes nothing. Raises CommandFailed(102) without a manager, (124) without an answer."""
+        """Send a read-only request and return the reply. Raises CommandFailed(102) if there is no manager, or (124) on
+        a timeout.
+        """
         try:
             return _expect(self._roundtrip(request, timeout), answer)
         except _Lost:
@@ -118,7 +123,7 @@ class Connection:
                 ) from None
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
-        """Send a request that changes something, once. After a lost answer its fate is asked for."""
+        """Send a change so that it is executed at most once. If the reply is lost, reconnect and ask for the outcome."""
         try:
             return _expect(self._roundtrip(request, timeout), protocol.Reply)
         except _Lost:
@@ -156,14 +161,16 @@ class Connection:
         if self._socket is None:
             try:
                 return self._dial()
-            except ConnectionRefusedError:  # left by a manager that has failed: the next one is being started
+            except ConnectionRefusedError:  # a crashed manager left the socket behind, and is being restarted
                 return self._reconnect(_boottime() + int(CONNECT_SECONDS * 1e9))
             except OSError as error:
                 raise self._not_reached(error) from None
         return self._socket
 
     def _reconnect(self, deadline: int) -> socket.socket:
-        """Connect anew, and try until the manager listens again; CommandFailed(102) at `deadline` (monotonic nanoseconds)."""
+        """Reconnect, retrying until the manager listens again. Fail with CommandFailed(102) at `deadline` (monotonic
+        nanoseconds).
+        """
         self.close()
         while True:
             try:
@@ -198,7 +205,7 @@ class Connection:
         if len(data) > protocol.FRAME_BYTES_MAX:
             raise CommandFailed(Exit.DATAERR, f"The request is larger than {protocol.FRAME_BYTES_MAX // 2**20} MiB")
         try:
-            connection.sendall(frames.frame(data), socket.MSG_NOSIGNAL)  # commands end by SIGPIPE
+            connection.sendall(frames.frame(data), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command
             while True:
                 answer = protocol.decode_answer(frames.receive(connection, protocol.FRAME_BYTES_MAX))
                 if not isinstance(answer, protocol.Changed) and answer.serial == request.serial:
@@ -223,12 +230,12 @@ def _boottime() -> int:
 
 
 class _Lost(Exception):
-    """The connection broke before the answer was complete."""
+    """The connection broke before the reply was complete."""
 
 
 def _expect(answer: protocol.Answer, wanted: type[AnswerT]) -> AnswerT:
     if isinstance(answer, wanted):
         return answer
-    if isinstance(answer, protocol.Reply):  # a refusal comes as a plain reply
+    if isinstance(answer, protocol.Reply):  # a refusal arrives as a plain `Reply`
         raise CommandFailed(answer.rc or Exit.PROTOCOL, answer.message or "The cluster refused the request")
     raise CommandFailed(Exit.PROTOCOL, f"The manager answered with a {type(answer).__name__}")

@@ -1,4 +1,7 @@
-"""The record of drills: this node's file (`model/state/drills`), and how news reach the files of all nodes."""
+"""Reads and updates the record of drills (failure rehearsals), on this node and on its peers.
+
+Every node keeps the record in a file of its own, whose format is in `model/state/drills`.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +20,10 @@ _SECONDS = 20.0
 
 
 def read(state_dir: str | Path) -> DrillRecord:
-    """Read the record of drills. It is empty where there is no file or a damaged one: it only tells of the past. Raises OSError where it
-    may not be read."""
+    """Read the record of drills. Raises OSError if it cannot be read.
+
+    A missing or damaged file gives an empty record, because the record is only history.
+    """
     try:
         with open(Path(state_dir, NAME), "rb") as file:
             return parse(file.read(BYTES_MAX)) or DrillRecord()
@@ -27,7 +32,7 @@ def read(state_dir: str | Path) -> DrillRecord:
 
 
 def keep(state_dir: str | Path, news: DrillRecord) -> None:
-    """One at a time. Raises OSError."""
+    """Merge `update` into this node's record. A lock serializes concurrent writers. Raises OSError."""
     place = Path(state_dir, NAME)
     lock = os.open(Path(state_dir), os.O_RDONLY | os.O_CLOEXEC)
     try:
@@ -38,7 +43,7 @@ def keep(state_dir: str | Path, news: DrillRecord) -> None:
 
 
 def tell(environ: Mapping[str, str], news: DrillRecord, nodes: tuple[str, ...]) -> tuple[str, ...]:
-    """Have all `nodes` keep news of drills. Returns those that could not keep it."""
+    """Send `update` to all `nodes` for their records, and return the nodes that could not store it."""
     try:
         outcome = ask_peers(environ, KeepDrills(news=news), nodes, seconds=_SECONDS)
     except CommandFailed:

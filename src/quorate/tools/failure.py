@@ -1,4 +1,7 @@
-"""How a command ends early: Pacemaker's exit code and one sentence. The codes themselves are in `model.reports`."""
+"""The exceptions with which a command fails. Each carries Pacemaker's exit code and a one-sentence message.
+
+The exit codes themselves are defined in `model.reports`.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,8 @@ import sys
 from quorate.model.reports import ExitCode as Exit
 from quorate.model.reports import exit_description
 
-# What cibadmin and crm_attribute call a failed CIB operation: the C library's word for the errno behind the exit code.
+# The text that cibadmin and crm_attribute print for a failed CIB operation: the C library's message for the errno
+# behind the exit code.
 ERRNO_TEXT: dict[int, str] = {
     Exit.NOSUCH: "No such device or address",
     Exit.EXISTS: "File exists",
@@ -30,7 +34,7 @@ def errno_text(code: int) -> str:
 
 
 class CommandFailed(Exception):
-    """A command ends here with `code`. `message` is one sentence for people, without the command's name."""
+    """A command fails with the exit code `code`. `message` is one sentence for the user, without the command's name."""
 
     def __init__(self, code: int, message: str, *, output: str = "") -> None:
         super().__init__(message)
@@ -40,14 +44,14 @@ class CommandFailed(Exception):
 
 
 class NotFound(CommandFailed):
-    """What the user has named does not exist."""
+    """Something that the user named does not exist."""
 
     def __init__(self, message: str) -> None:
         super().__init__(Exit.NOSUCH, message)
 
 
 class NoSuchNode(CommandFailed):
-    """The failure for an unknown node, in Pacemaker's words."""
+    """A node is unknown. The message is the one that Pacemaker prints."""
 
     def __init__(self, name: str) -> None:
         super().__init__(Exit.NOSUCH, f"Could not map name={name} to a UUID")
@@ -57,6 +61,6 @@ __all__ = ["CommandFailed", "Exit", "NoSuchNode", "NotFound", "errno_text", "exi
 
 
 def fail(code: int, text: str) -> int:
-    """Says it on standard error; gives `code`, to return."""
+    """Print an error message on standard error, and return `code` for use as the exit code."""
     print(f"error: {text}", file=sys.stderr)
     return code

@@ -1,6 +1,7 @@
-"""The ports of this node that its firewall closes, each with the command that opens it.
+"""Finds the ports of this node that its firewall blocks, each with the command that opens it.
 
-They are judged by the rules that the kernel has, whoever has written them. Only root can read the rules.
+`quorate doctor` uses this. It evaluates the nftables and iptables rules that are loaded in the kernel, whichever tool
+wrote them. Only root can read these rules.
 """
 
 from __future__ import annotations
@@ -21,19 +22,19 @@ from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.untrusted import decode_json
 
-# What becomes of a packet in chains of rules. The readers of nftables and iptables say for each rule whether it matches.
-# A rule that cannot be judged may match or not, and both ways are followed. So a port counts as closed only if every way ends in a drop.
+# Evaluation of rule chains for one packet. The nftables and iptables parsers decide for each rule whether it matches.
+# If that cannot be decided, both branches are followed, so a port counts as closed only if every branch ends in a drop.
 
 
-Match = bool | None  # None: it cannot be said
+Match = bool | None  # None means unknown
 Verdict = Literal["accept", "drop", "return", "jump", "goto", "next"]
-_DEPTH_MAX = 16  # of jumps, as in the kernel
+_DEPTH_MAX = 16  # the maximum nesting of jumps, as in the kernel
 
 
 class Packet(msgspec.Struct, frozen=True, kw_only=True):
-    """The first of a connection, from another machine. "": not known."""
+    """The first packet of a connection from another machine. A field that is "" is unknown."""
 
-    version: int
+    version: int  # The IP version: 4 or 6.
     protocol: str
     port: int
     source: str = ""
@@ -42,19 +43,21 @@ class Packet(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FirewallRule(msgspec.Struct, frozen=True):
-    """A rule of a firewall, as it applies to one packet. `chain`: to which it jumps or goes."""
+    """A firewall rule, evaluated for one packet."""
 
     matches: Match
     verdict: Verdict
-    chain: str = ""
+    chain: str = ""  # The target of a jump or goto.
 
 
 def _every(matches: Iterable[Match]) -> Match:
+    """Combine matches with a three-valued AND."""
     found = set(matches)
     return False if False in found else None if None in found else True
 
 
 def _some(matches: Iterable[Match]) -> Match:
+    """Combine matches with a three-valued OR."""
     found = set(matches)
     return True if True in found else None if None in found else False
 
@@ -78,12 +81,13 @@ def _comes_by(packet: Packet, name: str, wildcard: str) -> Match:
 
 
 def _drops(chains: Mapping[str, Sequence[FirewallRule]], first: str, policy: str) -> bool:
-    """Whether the rules drop the packet for certain. `policy`: of the chain `first`."""
+    """Return whether the rules certainly drop the packet. `policy` is the default policy of the chain `first`."""
     ends = _ends(chains, first, 0, {})
     return "accept" not in ends and ("return" not in ends or policy.lower() == "drop")
 
 
 def _ends(chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, known: dict[str, set[str]]) -> set[str]:
+    """Return all verdicts with which the packet can leave the chain `name`. `verdicts_by_chain` caches the results."""
     if name in known:
         return known[name]
     if depth > _DEPTH_MAX:
@@ -103,7 +107,7 @@ def _ends(chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, k
     return ends
 
 
-# The rules of nftables, from `nft --json list ruleset`. firewalld writes such rules. Source: libnftables-json(5).
+# The nftables rules, from `nft --json list ruleset`. firewalld writes such rules. Source: libnftables-json(5).
 
 
 Json = Any
@@ -114,7 +118,7 @@ _WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
 
 
 def _closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
-    """Family, table and name of a chain that drops the packet."""
+    """Return the family, table and name of a chain that drops the packet, or None if no chain does."""
     for chain in (each["chain"] for each in ruleset if "chain" in each):
         if chain.get("hook") != "input" or chain["family"] not in _FAMILIES[packet.version]:
             continue
@@ -145,7 +149,7 @@ def _all(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
 def _rules(
     statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]
 ) -> Iterator[FirewallRule]:
-    """The rules that the statements of one nftables rule come to. A map of verdicts is a rule for each entry."""
+    """Convert the statements of one nftables rule to evaluated rules. A verdict map gives one rule for each entry."""
     matches: list[Match] = []
     for statement in statements:
         ((kind, value),) = statement.items()
@@ -158,7 +162,7 @@ def _rules(
             matches.append(None)
         elif kind not in _WITHOUT_EFFECT:
             yield _rule(_every(matches), statement)
-            matches.append(None)  # what is not known here may also be a condition
+            matches.append(None)  # an unknown statement may also be a condition
 
 
 def _rule(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
@@ -220,7 +224,8 @@ def _is(field: str, value: Json, packet: Packet) -> Match:
     return None
 
 
-# The rules of iptables, from `iptables-save -t filter`. ufw writes such rules. Sources: iptables(8), iptables-extensions(8).
+# The iptables rules, from `iptables-save -t filter`. ufw writes such rules. Sources: iptables(8),
+# iptables-extensions(8).
 
 
 _VERDICTS: Mapping[str, Verdict] = {
@@ -240,11 +245,13 @@ _PLAIN = (
     "state",
     "comment",
     "addrtype",
-)  # extensions that their options say all about
+)  # match extensions that have no condition besides their options
 
 
 def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
-    """Whether the saved rules drop a packet for certain. Raises ValueError for what iptables has not written."""
+    """Return whether the saved rules certainly drop a packet. Raises ValueError if the text is not output of
+    iptables-save.
+    """
     lines = saved.splitlines()
     policies = {words[0][1:]: words[1] for words in (line.split() for line in lines if line.startswith(":"))}
     chains: dict[str, list[FirewallRule]] = {name: [] for name in policies}
@@ -306,7 +313,7 @@ Ask = Callable[..., str]
 
 
 def _output(program: str, *words: str) -> str:
-    """The output of a program; "" where it is not installed, or fails."""
+    """Return the output of a program, or "" if it is not installed or fails."""
     try:
         argv = [shutil.which(program, path=_PROGRAMS) or program, *words]
         return subprocess.run(
@@ -317,7 +324,7 @@ def _output(program: str, *words: str) -> str:
 
 
 def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) -> Iterator[MachineProblem]:
-    """The problems of ports that the firewall closes, one for each port. `ask` runs a program."""
+    """Yield one problem for each port that the firewall blocks. `run` runs a program and returns its output."""
     ask, told = cache(ask), set()
     for purpose, packet in _expected(settings, cards):
         if (packet.protocol, packet.port) in told:
@@ -325,7 +332,7 @@ def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) 
         try:
             found = _opening(packet, ask)
         except (ValueError, LookupError, TypeError, AttributeError):
-            continue  # rules in a form that is not known here: nothing is concluded from them
+            continue  # rules in an unknown form allow no conclusion
         if found is not None:
             told.add((packet.protocol, packet.port))
             what = say(
@@ -341,7 +348,7 @@ def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) 
 
 
 def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[Said, Packet]]:
-    """What other machines send to this one."""
+    """Yield the packets that other machines send to this one, each with its purpose."""
 
     def packet(protocol: str, own: str, port: int, source: str = "") -> Packet:
         address = ipaddress.ip_address(own)
@@ -359,7 +366,7 @@ def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[S
         try:
             return not ipaddress.ip_address(own).is_loopback
         except ValueError:
-            return False  # a name
+            return False  # a host name, not an address
 
     for link in settings.my_links:
         if not isinstance(link, SerialLink) and is_reachable(own := link.addresses[settings.node]):
@@ -376,7 +383,7 @@ def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[S
 
 
 def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
-    """The remedy and its commands; None: it is not closed."""
+    """Return the remedy and its commands, or None if the packet is not blocked."""
     program = "iptables" if packet.version == 4 else "ip6tables"
     saved = ask(f"{program}-save", "-t", "filter")
     by_iptables = _is_closed_by_iptables(saved, packet)
@@ -388,7 +395,8 @@ def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
         )
     if (chain is not None and chain[1] == "firewalld") or (by_iptables and ":INPUT_ZONES" in saved):
         what = f"--add-service={service}" if service and os.path.exists(_FILES["firewalld"]) else f"--add-port={port}"
-        words = f"{_zone(packet, ask)}{what}"  # no --reload: it would take away the rules that are not permanent
+        # no --reload, which would discard the rules that are not permanent
+        words = f"{_zone(packet, ask)}{what}"
         return say("confinement.open-port"), (f"firewall-cmd {words}", f"firewall-cmd --permanent {words}")
     if by_iptables:
         return say("confinement.open-and-keep-port"), (
@@ -401,7 +409,7 @@ def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
 
 
 def _zone(packet: Packet, ask: Ask) -> str:
-    """The option for the zone of firewalld that has this packet; "": its default zone."""
+    """Return the `--zone` option for the firewalld zone that handles this packet, or "" for the default zone."""
     zone, by_source, by_interface = "", "", ""
     for line in ask("firewall-cmd", "--get-active-zones").splitlines():
         kind, *names = line.split() or [""]

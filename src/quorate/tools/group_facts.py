@@ -1,4 +1,4 @@
-"""What Corosync's own commands would be asked about the group layer, answered for the embedded engine.
+"""The data behind quorate's versions of corosync-quorumtool, corosync-cfgtool and corosync-cmapctl.
 
 Decided here: who answers a call of corosync-quorumtool, corosync-cfgtool or corosync-cmapctl. Where a configuration of
 this stack says `engine = "heartbeat"`, the facts come from it and from the node's manager; everywhere else (no such
@@ -28,30 +28,32 @@ from .client import Connection, run_dir
 from .failure import CommandFailed
 from .invocation import Invocation
 
-REAL_PLACES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")
-REAL_SECONDS = 60
+REAL_PLACES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")  # where Corosync's own programs are searched
+REAL_SECONDS = 60  # the timeout for Corosync's real command
 PROVIDER = "quorate"
 MTU = {"serial": 256}
-MTU_DEFAULT = 1400  # what the engine fills a datagram up to
+MTU_DEFAULT = 1400  # the size up to which the engine fills a datagram
 _ELF = b"\x7fELF"
 
 
 class GroupFacts(msgspec.Struct, frozen=True):
+    """The settings and the manager's status, from which membership, quorum and link data are derived."""
+
     settings: Settings
     status: protocol.StatusReply
 
     @property
     def present(self) -> list[protocol.NodeFacts]:
-        """Nodes of the present view by id."""
+        """Return the nodes of the current membership (the view), sorted by id."""
         return sorted((node for node in self.status.nodes if node.in_view), key=lambda node: node.id)
 
     @property
     def quorum(self) -> int:
-        """How many votes are enough."""
+        """Return the number of votes that are needed for quorum."""
         return 1 if self.settings.quorum.two_node else self.status.expected_votes // 2 + 1
 
     def addresses(self, name: str) -> list[str]:
-        """The node's own on each of its links."""
+        """Return a node's address on each of its links."""
         return [found for link in self.settings.links if (found := address(link, name)) is not None]
 
     def is_connected(self, peer: str, link: str) -> bool:
@@ -59,12 +61,17 @@ class GroupFacts(msgspec.Struct, frozen=True):
 
 
 def address(link: Link, name: str) -> str | None:
-    """A node's address on a link, without the port; a serial line's device. None where the link does not reach the node."""
+    """Return a node's address on a link (without the port), or its device on a serial link.
+
+    Return None if the link does not reach the node.
+    """
     return (link.devices if isinstance(link, SerialLink) else link.addresses).get(name)
 
 
 def own_settings(environ: Mapping[str, str]) -> Settings | None:
-    """This node's configuration if its engine is the embedded one. CommandFailed(1) for one that cannot be read."""
+    """Return this node's settings if it uses the embedded engine, else None. Raises CommandFailed(1) if they cannot be
+    read.
+    """
     path = config_file(environ)
     try:
         with open(path, "rb") as file:
@@ -79,7 +86,7 @@ def own_settings(environ: Mapping[str, str]) -> Settings | None:
 
 
 def ask(environ: Mapping[str, str], settings: Settings) -> GroupFacts | None:
-    """Ask the manager for the facts about the members. None when no manager answers."""
+    """Ask the manager for the membership data. Return None if no manager answers."""
     try:
         with Connection(run_dir(environ), client="corosync-tool") as connection:
             asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
@@ -89,8 +96,11 @@ def ask(environ: Mapping[str, str], settings: Settings) -> GroupFacts | None:
 
 
 def hand_over(call: Invocation, watches: bool = False) -> int:
-    """The real command's output and exit code. One that `watches` takes the place of this process, where that is the
-    caller's own."""
+    """Run Corosync's real command, pass on its output, and return its exit code.
+
+    If the command `watches` (runs until it is interrupted) and this is the caller's own process, the command replaces
+    this process.
+    """
     real = real_command(os.path.basename(call.name))
     if real is None:
         call.error(
@@ -114,7 +124,9 @@ def hand_over(call: Invocation, watches: bool = False) -> int:
 
 
 def real_command(name: str, places: tuple[str, ...] = REAL_PLACES) -> str | None:
-    """Corosync's program of that name; ours under the same name is a script."""
+    """Return the path of Corosync's program of this name, or None. It is an ELF binary, whereas quorate's version is a
+    script.
+    """
     for place in places:
         path = os.path.join(place, name)
         try:
@@ -127,7 +139,7 @@ def real_command(name: str, places: tuple[str, ...] = REAL_PLACES) -> str | None
 
 
 def keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
-    """Name -> (type, value), as far as the embedded engine has such a thing."""
+    """Return the cmap keys that have an equivalent in the embedded engine, as name -> (type, value)."""
     settings, status = facts.settings, facts.status
     found: dict[str, tuple[str, str]] = {}
     for position, node in enumerate(settings.nodes):
@@ -162,7 +174,7 @@ def keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
 
 
 def statistics(facts: GroupFacts) -> dict[str, tuple[str, str]]:
-    """The `stats` map: which link to whom is up."""
+    """Return the keys of the `stats` map, which say which links to which nodes are up."""
     found = {}
     for node in facts.settings.nodes:
         for number, link in enumerate(facts.settings.my_links):

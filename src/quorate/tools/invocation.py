@@ -1,7 +1,7 @@
-"""One call of a command, as a value: arguments, place, environment and streams.
+"""`Invocation` describes one call of a command: its arguments, working directory, environment and streams.
 
-Commands never touch `sys` or `os.environ`: many calls run at once in the tool server, each with its caller's directory
-and environment. Relative file names are the caller's.
+Commands never use `sys` or `os.environ` directly, because the tool server runs many calls at once, each with its
+caller's directory and environment. Relative file names are resolved against the caller's directory.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ COMMANDS = (
     "crm_resource", "crm_rule", "crm_shadow", "crm_simulate", "crm_standby", "crm_ticket", "crm_verify", "crmadmin",
     "iso8601", "stonith_admin",
 )  # fmt: skip
-# What pcs and crmsh call in the directory of Pacemaker's daemons. Nobody types these.
+# The programs that pcs and crmsh call in the directory of Pacemaker's daemons. Users do not run them directly.
 DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
 
 INPUT_BYTES_MAX = 64 * 1024 * 1024
-STDIN = "-"  # as the name of a file
+STDIN = "-"  # the file name that means standard input
 
 
 class Sink(Protocol):
@@ -40,7 +40,9 @@ class Sink(Protocol):
 
 
 class Terminal(msgspec.Struct, frozen=True):
-    """What a command writes there, documents for programs included, does nothing to it."""
+    """An output stream to a terminal. It escapes all text, even documents for programs, so that none can control the
+    terminal.
+    """
 
     sink: Sink
 
@@ -49,8 +51,11 @@ class Terminal(msgspec.Struct, frozen=True):
 
 
 class Invocation(msgspec.Struct, kw_only=True):
-    """One call of a command: its arguments, environment and streams. `out`: for documents and values that programs read, as they are. What
-    is said to people goes through `print`, `line` and `error`."""
+    """One call of a command: its arguments, environment and streams.
+
+    Write directly to `out` only documents and values for programs, which must stay unchanged. Text for users goes
+    through `print`, `line` and `error`, which escape it.
+    """
 
     name: str
     args: list[str]
@@ -59,29 +64,34 @@ class Invocation(msgspec.Struct, kw_only=True):
     cwd: str = "/"
     environ: Mapping[str, str] = msgspec.field(default_factory=dict)
     read_input: Callable[[], bytes] = bytes
-    user: str = ""  # the real user, when the process that runs the command stands in for another
+    user: str = ""  # the real user, if the process runs the command on another user's behalf
     out_is_tty: bool = False
     stdin_is_tty: bool = False
-    interactive: bool = False  # runs in the caller's own process: may refresh, may ask
+    interactive: bool = False  # runs in the caller's own process, so it may refresh the screen and prompt
     wall: Callable[[], float] = time.time
-    wire: Wire | None = None  # to a manager that is reached otherwise than by its socket
+    wire: Wire | None = None  # the connection to a manager that is not reached through its socket
     asks_agents: bool = (
-        True  # for their metadata. Not where the configuration is a stranger's, and nothing that it names may run
+        # Agents may be run for their metadata. False for an untrusted configuration, of which nothing may be executed.
+        True
     )
 
     def now(self) -> LocalTime:
-        """The wall clock's seconds with the caller's time zone, for rules with dates."""
+        """Return the wall-clock time in seconds with the caller's time zone, for date-based rules."""
         return LocalTime(self.wall(), self.zone())
 
     @property
     def wants_colours(self) -> bool:
-        """Whether the output is coloured: at a terminal that has them, unless NO_COLOR is set (https://no-color.org)."""
+        """Return whether to colour the output: on a terminal that supports it, unless NO_COLOR is set
+        (https://no-color.org).
+        """
         return self.out_is_tty and not self.environ.get("NO_COLOR") and self.environ.get("TERM", "dumb") != "dumb"
 
     @property
     def node_of_attributes(self) -> str | None:
-        """The node whose attributes are meant when an agent names none: the one on which it runs, or the machine of its container
-        (`container-attribute-target`)."""
+        """Return the node whose attributes an agent means if it names none.
+
+        That is the node on which it runs, or the host of its container (`container-attribute-target`).
+        """
         is_for_host = self.environ.get("OCF_RESKEY_CRM_meta_container_attribute_target") == "host"
         host = self.environ.get("OCF_RESKEY_CRM_meta_physical_host") if is_for_host else None
         return host or self.environ.get("OCF_RESKEY_CRM_meta_on_node")
@@ -93,7 +103,9 @@ class Invocation(msgspec.Struct, kw_only=True):
         return os.path.join(self.cwd, name)
 
     def read_file(self, name: str) -> bytes:
-        """Contents of the caller's file, unpacked where they are compressed. Pipes work too (no seeking). Raises OSError."""
+        """Return the contents of the caller's file, decompressed if necessary. Pipes work too (no seeking). Raises
+        OSError.
+        """
         if name == STDIN:
             return self.read_input()
         with open(self.path(name), "rb") as file:
@@ -105,22 +117,24 @@ class Invocation(msgspec.Struct, kw_only=True):
         return data
 
     def print(self, text: str = "") -> None:
-        """Lines that are meant as such."""
+        """Print text that may span several lines, with control characters escaped."""
         self.out.write(harmless(text) + "\n")
 
     def line(self, text: str) -> None:
-        """Print one line that may have names and values of others in it."""
+        """Print exactly one line. Use this for text that contains untrusted names or values."""
         self.out.write(one_line(text) + "\n")
 
     def value(self, text: str) -> None:
-        """Alone, for scripts: as it is, and in one line at a terminal."""
+        """Print a bare value for scripts. It is unchanged, except that on a terminal it is escaped to one line."""
         self.out.write((one_line(text) if self.out_is_tty else text) + "\n")
 
     def error(self, text: str) -> None:
         self.err.write(harmless(text) + "\n")
 
     def derived(self, name: str, args: list[str], *, out: Sink | None = None, err: Sink | None = None) -> Invocation:
-        """The same caller, another command (crm_standby is crm_attribute with other words)."""
+        """Return an invocation of another command by the same caller (crm_standby is crm_attribute with other
+        arguments).
+        """
         return Invocation(
             name=name,
             args=args,
@@ -145,7 +159,9 @@ Execute = Callable[
 
 
 def bounded(file: BinaryIO, name: str) -> bytes:
-    """All of it. Raises OSError for more than INPUT_BYTES_MAX, which nobody could send to a cluster; the rest is not read then."""
+    """Read a whole file. Raises OSError, without reading the rest, if it exceeds INPUT_BYTES_MAX, which no cluster
+    would accept.
+    """
     data = file.read(INPUT_BYTES_MAX + 1)
     if len(data) > INPUT_BYTES_MAX:
         raise OSError(f"{name} is larger than {INPUT_BYTES_MAX // 2**20} MiB")
@@ -153,26 +169,32 @@ def bounded(file: BinaryIO, name: str) -> bytes:
 
 
 def write_private(path: str, data: str | bytes) -> None:
-    """Write a file that holds a configuration, and so may hold passwords: for its owner only, whatever the umask. One that is there keeps
-    its rights. Raises OSError."""
+    """Write a file that holds a configuration, and so may hold passwords.
+
+    A new file is accessible to its owner only, whatever the umask. An existing file keeps its permissions. Raises
+    OSError.
+    """
     with open(path, "wb", opener=private) as file:
         file.write(data.encode() if isinstance(data, str) else data)
 
 
 def private(path: str, flags: int) -> int:
-    """An `opener` for a file that only its owner may read. Root's shadow configurations are in a directory of hacluster."""
-    from quorate.checks.links import open_file  # late: most commands write no file
+    """Open a file that only its owner may read; for use as the `opener` of `open`.
+
+    It goes through `open_file`, because root's shadow configurations are in a directory that hacluster owns.
+    """
+    from quorate.checks.links import open_file  # imported late, because most commands write no file
 
     return open_file(path, flags, 0o600)
 
 
 def is_packed(data: bytes) -> bool:
-    """Whether data is packed by bzip2, as scheduler inputs are; whatever the file is called."""
+    """Return whether the data is compressed with bzip2, as scheduler inputs are. The file name does not matter."""
     return data.startswith(b"BZh")
 
 
 def unpacked(data: bytes, name: str) -> bytes:
-    """Up to INPUT_BYTES_MAX + 1 bytes of it. Raises OSError."""
+    """Decompress bzip2 data, up to INPUT_BYTES_MAX + 1 bytes. Raises OSError."""
     import bz2
 
     unpacker = bz2.BZ2Decompressor()
@@ -191,7 +213,7 @@ def _read_zone(path: str) -> bytes:
 
 
 def from_process(name: str, args: list[str]) -> Invocation:
-    """The call that this very process was started for."""
+    """Return the invocation for which this process was started."""
     is_tty = sys.stdout.isatty()
     return Invocation(
         name=name,
@@ -208,7 +230,10 @@ def from_process(name: str, args: list[str]) -> Invocation:
 
 
 def _directory() -> str:
-    """Where it was deleted: its former name and " (deleted)", under which no relative file name is found."""
+    """Return the working directory.
+
+    If it was deleted, return its former name with " (deleted)" appended, so that no relative file name resolves.
+    """
     try:
         return os.getcwd()
     except FileNotFoundError:
@@ -222,7 +247,7 @@ def _read_stdin() -> bytes:
 def captured(
     name: str, *args: str, environ: Mapping[str, str] | None = None, stdin: bytes = b"", cwd: str = "/"
 ) -> tuple[Invocation, io.StringIO, io.StringIO]:
-    """A call whose output is kept, for tests."""
+    """Return an invocation whose output is captured, with its two output buffers. This is for tests."""
     out, err = io.StringIO(), io.StringIO()
     call = Invocation(
         name=name, args=list(args), out=out, err=err, cwd=cwd, environ=environ or {}, read_input=lambda: stdin

@@ -1,7 +1,8 @@
-"""Values that no report shows: those whose names look like a secret's, and passwords in URLs, in XML, in settings and in logs alike.
+"""Masks secrets in XML, settings, logs and command lines, so that reports never show them.
 
-Which names these are, `quorate.model.secrets` says. Here is how a value is found beside its name. Where its end is not certain, more
-is hidden rather than less. What was hidden is counted by name.
+Secrets are passwords in URLs, and values whose names look like a secret's; `quorate.model.secrets` defines these names.
+This module finds the value that belongs to a name. If the end of a value is uncertain, it masks more rather than less.
+Masked values are counted by name.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 
 HIDDEN = MASKED
 PATTERN_CHARACTERS_MAX = 200
-NAMES_MAX = 500  # that are counted each for itself
+NAMES_MAX = 500  # the most names that are counted separately
 NAME_CHARACTERS_MAX = 64
 OTHERS = "others"
 
@@ -29,7 +30,7 @@ _HEAD = lazy_pattern(
     r"""(?<![\w.-])(?:((?:pass[ ](?=phrase))?[\w.-]++)\\?["']?[ \t]*(?:=>|[=:])[ \t]*|(--[\w.-]++)[ \t]+(?!-))""",
     re.IGNORECASE | re.ASCII,
 )
-# How a value begins and ends; a quote behind a backslash does not end it.
+# The opening quotes of a value, each with the pattern for the rest. A quote after a backslash does not end the value.
 _QUOTED = {
     '"""': lazy_pattern(r'[\s\S]*?"""'),
     "'''": lazy_pattern(r"[\s\S]*?'''"),
@@ -40,21 +41,24 @@ _QUOTED = {
 _BARE = lazy_pattern(r"\[[^\]\n]*(?:\]|$)|(?:Bearer|Basic|Digest)[ ]+\S+|\S+", re.IGNORECASE | re.MULTILINE)
 _MASKED_IN_URL = (f"{HIDDEN}@", f"{HIDDEN}&")  # the rest of the URL stays readable
 _QUOTES = "\"'\\"
-_BEHIND = "\"',;:)]}>"  # belongs to the sentence, not to a value without quotes
-_TAG = lazy_pattern(r"<[A-Za-z][^<]*")  # no value of an attribute holds a "<"
+_BEHIND = "\"',;:)]}>"  # trailing punctuation that is not part of an unquoted value
+_TAG = lazy_pattern(r"<[A-Za-z][^<]*")  # an attribute value cannot contain "<"
 _TAG_NAME = lazy_pattern(r"""\b(?:name|attribute)\s*=\s*\\?["']([^"'\\]*)""")
 _TAG_VALUE = lazy_pattern(r"""\bvalue\s*=\s*(?:\\"(?:(?!\\").)*(?:\\")?|"[^"]*"|'[^']*'|["'][^\n]*)""")
-# how Pacemaker's log tells that a value was changed
+# The form in which Pacemaker's log reports a changed value.
 _CHANGED = lazy_pattern(r"(\[@id='(?:[^'\n]*attributes-)?([^'\n]*)'\]:?[ \t]*@value=)([^\n]+)")
 
 
 class MaskError(ValueError):
-    """A pattern is no regular expression."""
+    """A pattern is not a valid regular expression, or is too long."""
 
 
 class Masks:
-    """Hides the values of secrets in texts and documents. `names`: regular expressions beside the usual ones; a name is hidden when one of
-    them matches all of it. `counts`: how many values were hidden, by name."""
+    """Masks the values of secrets in texts and documents.
+
+    `names` are regular expressions for secret names in addition to the usual ones; each must match a whole name.
+    `counts` holds the number of masked values by name.
+    """
 
     def __init__(self, names: Sequence[str] = ()) -> None:
         patterns = []
@@ -71,6 +75,7 @@ class Masks:
         self.counts: Counter[str] = Counter()
 
     def hides(self, name: str) -> bool:
+        """Return whether values with this name are masked."""
         found = self._known.get(name)
         if found is None:
             found = names_a_secret(name) or (self._more is not None and self._more.fullmatch(name) is not None)
@@ -79,7 +84,7 @@ class Masks:
         return found
 
     def xml(self, data: bytes) -> bytes:
-        """A document; what is none is treated as text."""
+        """Return an XML document with its secrets masked. Data that is not XML is treated as text."""
         parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
         try:
             root = etree.fromstring(data, parser)
@@ -95,7 +100,7 @@ class Masks:
     def _element(self, element: etree._Element) -> None:
         if (
             element.text is not None and not element.text.isspace()
-        ):  # of comments as well: people leave old devices there
+        ):  # this includes comments, where people leave old fence devices
             element.text = self.text(element.text)
         if element.tail is not None and not element.tail.isspace():
             element.tail = self.text(element.tail)
@@ -106,17 +111,18 @@ class Masks:
                 element.set(attribute, self._instead(named, value))
             elif (
                 "=" in value or " " in value or "://" in value
-            ):  # no id or reference, but perhaps a URL or options in one string
+            ):  # not an id or a reference, but perhaps a URL or several options in one string
                 element.set(attribute, self.text(value))
 
     def text(self, text: str) -> str:
+        """Return a text with its secrets masked."""
         text = mask_urls(_TAG.sub(self._tag, text), self.hides, self._instead)
         text = _CHANGED.sub(
             lambda found: found[1] + self._instead(found[2], found[3]) if self.hides(found[2]) else found[0], text
         )
         pieces: list[str] = []
         done = 0
-        for head in _HEAD.finditer(text):  # a name that is not hidden may stand before one that is: "failed: passwd=x"
+        for head in _HEAD.finditer(text):  # an ordinary name may precede a secret one: "failed: passwd=x"
             name = head[1] or head[2]
             if head.start() >= done and self.hides(name) and not text.startswith(_MASKED_IN_URL, head.end()):
                 end = _end_of_value(text, head.end())
@@ -137,7 +143,9 @@ class Masks:
         return _TAG_VALUE.sub(hide, found[0])
 
     def _instead(self, name: str, value: str) -> str:
-        """What stands for a value. What is none, or says only that the value is kept elsewhere, stays."""
+        """Return the replacement for a value, and count it. An empty or masked value, or a marker that it is stored
+        elsewhere, is kept.
+        """
         bare = value.strip(_QUOTES)
         if bare in ("", HIDDEN) or bare.startswith(MARK):
             return value
@@ -147,8 +155,11 @@ class Masks:
 
 
 def _end_of_value(text: str, start: int) -> int:
-    """The index at which a value ends. Without an end on its line a quoted value may go on for as long as a secret can be; without one
-    there, too, it is the rest of the line."""
+    """Return the index at which a value ends.
+
+    A quoted value that is not closed on its line may extend to the maximum length of a secret. If it is not closed
+    there either, it is the rest of the line.
+    """
     longest = min(len(text), start + VALUE_BYTES_MAX)
     line = text.find("\n", start, longest)
     line = longest if line < 0 else line
@@ -163,23 +174,30 @@ def _end_of_value(text: str, start: int) -> int:
     return found.end() if found[0][0] == "[" else start + len(found[0].rstrip(_BEHIND))
 
 
-# The command line of a change, as the history of the configuration keeps it: without values that look like secrets.
+# The command line of a change in the form that the configuration history stores: without values that look like secrets.
 
 
 CHARACTERS_MAX = 1_000
 
 
 def typed(name: str, args: Sequence[str]) -> str:
-    """Where a word is itself the name of a secret, its value stands somewhere in the others: then none of them is kept."""
+    """Return a command line with its secrets masked.
+
+    If an argument is itself the name of a secret, the value is somewhere among the other arguments, so all of them are
+    dropped.
+    """
     masks, program = Masks(), os.path.basename(name)
-    args = [word.encode(errors="replace").decode() for word in args]  # file names need not be UTF-8, the history is
+    # file names need not be UTF-8, but the history must be
+    args = [word.encode(errors="replace").decode() for word in args]
     if program == "cibsecret" or any(_names_a_secret(part, masks) for word in args for part in word.split()):
         return f"{program} {HIDDEN}"
     return " ".join((program, *(_masked(word, masks) for word in args)))[:CHARACTERS_MAX]
 
 
 def _names_a_secret(word: str, masks: Masks) -> bool:
-    """Whether a word names a secret, as `passwd`, `--parameter=passwd` and `-ppasswd` do; not `passwd=VALUE`."""
+    """Return whether an argument names a secret, as `passwd`, `--parameter=passwd` and `-ppasswd` do, but
+    `passwd=VALUE` does not.
+    """
     option, equals, value = word.partition("=")
     if not equals:
         return masks.hides(word) or (word.startswith("-") and masks.hides(word[2:]))

@@ -1,4 +1,8 @@
-"""This node as commands see it: quorate.toml and the key, read and written whole; its addresses; whether it runs, or has left."""
+"""Helpers through which commands inspect the local node.
+
+They read and write quorate.toml and the cluster key, check whether an address is local and whether the stack is
+running, and wait for nodes to leave the cluster.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,10 @@ def read_settings(path: Path) -> Settings:
 
 
 def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
-    """The cluster's keys; raises AuthKeyError for a file that is absent, not private, not ours, or damaged."""
+    """Read the cluster's keys.
+
+    Raises AuthKeyError if the file is missing, accessible to others, owned by another user, or corrupt.
+    """
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
@@ -58,13 +65,13 @@ def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
 
 
 def write_whole(target: Path, text: str | bytes, mode: int) -> None:
-    """Write a file as a whole, and make the directories above it that are missing. Raises OSError."""
+    """Write a file atomically, creating missing parent directories. Raises OSError."""
     directories.make(target.parent, 0o755)
     atomic_file.write(target, text.encode() if isinstance(text, str) else text, mode)
 
 
 def is_local(address: str) -> bool:
-    """Whether an address is this machine's own: the kernel lets a socket be bound to no other."""
+    """Return whether an address belongs to this machine. The kernel refuses to bind a socket to any other address."""
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             probe.bind((address, 0))
@@ -74,7 +81,7 @@ def is_local(address: str) -> bool:
 
 
 def is_running(settings: Settings) -> bool:
-    """Whether a manager answers on this node's socket."""
+    """Return whether a manager accepts connections on this node's socket."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         probe.settimeout(1)
         try:
@@ -85,10 +92,13 @@ def is_running(settings: Settings) -> bool:
 
 
 def has_left(settings: Settings) -> bool:
-    """Whether this node's program has ended, so that it can be started again: its manager ends before it does."""
+    """Return whether this node's stack has exited completely, so that it can be started again.
+
+    The manager exits before the supervisor does, so the supervisor's lock is checked as well.
+    """
     try:
         descriptor = os.open(os.path.join(settings.run_dir, "supervisor.lock"), os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:  # it has never run, or is another user's
+    except OSError:  # the stack has never run, or belongs to another user
         return not is_running(settings)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -100,7 +110,7 @@ def has_left(settings: Settings) -> bool:
 
 
 def running_status(settings: Settings) -> protocol.StatusReply | None:
-    """The status of this node's manager, without the CIB. None where no manager answers."""
+    """Return the status from this node's manager, without the CIB, or None if no manager answers."""
     if not is_running(settings):
         return None
     try:
@@ -111,7 +121,7 @@ def running_status(settings: Settings) -> protocol.StatusReply | None:
         return None
 
 
-# Waiting until nodes have left the cluster, whoever has asked them to.
+# Waiting for nodes to leave the cluster, regardless of what asked them to leave.
 
 
 LEAVING_SECONDS = 300.0
@@ -121,8 +131,10 @@ _POLL_SECONDS = 0.1
 def who_stays(
     leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVING_SECONDS
 ) -> list[str]:
-    """Wait for nodes to leave. Returns as soon as none of them is `present` any more: nobody; or, when the time is over, those that still
-    are."""
+    """Wait until `present()` returns none of the nodes in `leaving`.
+
+    Return an empty list on success, or the nodes that are still present after `seconds`.
+    """
     until = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
     while staying := sorted({*leaving} & {*present()}):
         if time.clock_gettime(time.CLOCK_BOOTTIME) > until:

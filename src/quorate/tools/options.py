@@ -1,8 +1,8 @@
-"""Command line options as tables: parsing, help and version come from the same rows.
+"""Table-driven command-line options for the Pacemaker-compatible commands. One table drives both parsing and `--help`.
 
-Long options take `--name=VALUE` or `--name VALUE`; short ones may be clustered (`-Ql`) and carry their value (`-oX`).
-An option with an optional value takes the next word unless that begins with a dash, as GLib does. Long options may
-be abbreviated while that is unambiguous. Words that are no options are kept in order.
+Long options take `--name=VALUE` or `--name VALUE`. Short options may be combined (`-Ql`) and may have their value
+attached (`-oX`). As in GLib, an option with an optional value takes the next argument unless that begins with a dash.
+Long options may be abbreviated as long as that is unambiguous. Positional arguments are kept in order.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ import msgspec
 from .failure import CommandFailed, Exit
 from .invocation import Invocation
 
-VERSION = "2.1.5"  # of Pacemaker's command line interface that is implemented here
+VERSION = "2.1.5"  # the version of Pacemaker whose command-line interface is implemented
 
 
 class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
-    """An option of a command. `names`: without dashes; the first one is the key under which the value is found. `hidden`: an old alias
-    row."""
+    """One option of a command."""
 
+    # without dashes; the first long name (or else the first name) is the `key` of the parsed value
     names: tuple[str, ...]
-    text: str
-    value: str = ""  # metavariable; empty: a flag
-    optional: bool = False
+    text: str  # help text
+    value: str = ""  # metavariable; empty for a flag
+    optional: bool = False  # the value may be omitted
     group: str = "Options"
-    hidden: bool = False
+    hidden: bool = False  # left out of the help; used for legacy aliases
 
     @property
     def key(self) -> str:
@@ -37,23 +37,24 @@ class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
 def opt(
     names: str, text: str, value: str = "", *, optional: bool = False, group: str = "Options", hidden: bool = False
 ) -> CommandOption:
-    """`names` separated by spaces: "Q query"."""
+    """Declare an option. `names` is a space-separated list, such as "Q query"."""
     return CommandOption(
         names=tuple(names.split()), text=text, value=value, optional=optional, group=group, hidden=hidden
     )
 
 
 class Parsed(msgspec.Struct):
-    """Options in the order given, with their values ("" for a flag or an optional value left out)."""
+    """A parsed command line."""
 
+    # (key, value) in command-line order; "" for a flag or an omitted value
     items: list[tuple[str, str]] = msgspec.field(default_factory=list)
-    words: list[str] = msgspec.field(default_factory=list)
+    words: list[str] = msgspec.field(default_factory=list)  # positional arguments
 
     def __contains__(self, key: str) -> bool:
         return any(k == key for k, _ in self.items)
 
     def get(self, key: str, default: str | None = None) -> str | None:
-        """The last value given, as getopt users expect."""
+        """Return the option's value. As with getopt, the last occurrence wins."""
         for k, value in reversed(self.items):
             if k == key:
                 return value
@@ -70,6 +71,7 @@ class Parsed(msgspec.Struct):
         return sum(1 for k, _ in self.items if k == key)
 
     def last_of(self, *keys: str) -> tuple[str, str] | None:
+        """Return the key and value of whichever of these options came last, or None."""
         for k, value in reversed(self.items):
             if k in keys:
                 return k, value
@@ -195,7 +197,7 @@ class _Parser:
         if matches:
             candidates = ", ".join(f"--{key}" for key in sorted(matches))
             raise CommandFailed(Exit.USAGE, f"Option --{name} is ambiguous ({candidates})")
-        import difflib  # who types no mistake needs none of it
+        import difflib  # imported lazily: only a mistyped option needs it
 
         known = [n for n, o in self.by_name.items() if len(n) > 1 and not o.hidden]
         near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
@@ -236,7 +238,10 @@ class _Parser:
 
 
 def with_options(table: OptionTable) -> Callable[[Callable[[Invocation, Parsed], int]], Callable[[Invocation], int]]:
-    """Make a command's `main` of a function that gets the parsed options. --help and --version are served here."""
+    """Return a decorator that turns a function taking the parsed options into a command's `main`.
+
+    The decorator handles --help and --version itself.
+    """
 
     def main(run: Callable[[Invocation, Parsed], int], call: Invocation) -> int:
         parsed = table.parse(call.args)

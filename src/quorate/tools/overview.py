@@ -1,7 +1,11 @@
-"""`quorate status` and `quorate links`: what the stack itself knows, beside what crm_mon shows of resources.
+"""The commands `quorate status` and `quorate links`, which show the state of the stack itself (crm_mon shows the
+resources).
 
-Membership, rights, quorum and heartbeat paths come from the manager in one reply; exit code 0 when this node has quorum and
-every link is up, 1 when not, 102 when the cluster does not run here.
+One reply from the manager holds the membership, the quorum, the heartbeat links and the partition's "rights": its
+permissions to keep resources running, fence, write and take over resources.
+
+The exit code is 0 if this node has quorum and every link is up, 1 if not, and 102 if the cluster is not running on this
+node.
 """
 
 from __future__ import annotations
@@ -16,17 +20,19 @@ from quorate.model.promise_summary import summarize_promises
 from .client import Connection, run_dir
 
 RIGHTS = ("keep", "fence", "write", "take-over")
-POLLED_MAX = 10  # services that are named
+POLLED_MAX = 10  # the most services to name in the "Polled" line
 
 
 def ask(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
-    """Ask the manager for the status. `cib`: with the document. CommandFailed(102) when no manager answers."""
+    """Ask the manager for the status, including the CIB if `cib` is set. Raises CommandFailed(102) if no manager
+    answers.
+    """
     with Connection(run_dir(environ), client="quorate") as connection:
         return connection.ask(protocol.StatusQuery(serial=connection.next_serial(), cib=cib), protocol.StatusReply)
 
 
 def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """What is down, and what would be with the next loss; nothing where the reply has no document."""
+    """Return the headlines: what is down, and what one more failure would take down. Empty if the reply has no CIB."""
     from lxml import etree
 
     from .monitor.headlines import headlines
@@ -35,7 +41,7 @@ def headlines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
 
 def first_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
-    """The first lines of the status, as `crm_mon` has them."""
+    """Return the headlines and banners that `crm_mon` shows at the top of the status."""
     from lxml import etree
 
     from .monitor.headlines import first_lines
@@ -44,7 +50,7 @@ def first_lines_of(reply: protocol.StatusReply) -> tuple[str, ...]:
 
 
 def format_promises(reply: protocol.StatusReply) -> list[str]:
-    """Return the nodes' promises to self-fence, one line for each distinct promise."""
+    """Return the nodes' promises (their commitments to self-fence), one line for each distinct promise."""
     from quorate.model.words import in_words
 
     return [in_words(sentence) for sentence in summarize_promises(reply.promises)]

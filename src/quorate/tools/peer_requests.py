@@ -1,4 +1,8 @@
-"""Asking the courier of this node for what other nodes have to do or to send: one errand, one answer, with a limit."""
+"""Client for the local peer RPC service (`courier`), through which commands send requests to other nodes.
+
+Each call sends one request and waits for one reply, with a timeout. The module also uses these calls to change secrets
+on all nodes.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +22,13 @@ from quorate.model.untrusted import decode_msgpack
 from .client import run_dir
 from .failure import CommandFailed, Exit
 
-AGAIN_SECONDS = 20.0  # so long a change of the view may take
+AGAIN_SECONDS = 20.0  # how long to retry; a membership change may take this long
 _PAUSE_SECONDS = 0.5
 _LOST = (courier.WENT_AWAY.code, "errands.late")
 _LOST_HERE = (Exit.TIMEOUT, Exit.PROTOCOL)
-_MARGIN_SECONDS = 10.0  # the courier answers in time or says who did not
-_UNCHANGED = courier.encode(0)  # the answer of a node that has not stored a secret
+# added to the socket timeout: the service itself replies in time, naming the nodes that did not
+_MARGIN_SECONDS = 10.0
+_UNCHANGED = courier.encode(0)  # the answer of a node that did not store a secret
 
 Ask = Callable[..., courier.PeerAnswers]
 
@@ -40,10 +45,10 @@ def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = No
 def keep_secrets(
     environ: Mapping[str, str], secrets: Sequence[Secret], ask: Ask | None = None
 ) -> list[courier.PeerAnswers]:
-    """Change secrets on all nodes that are up, and return the answers for each secret.
+    """Change secrets on all nodes that are up, and return the nodes' answers for each secret.
 
-    Each gets a version above all that these nodes have of it, so the change counts whatever the clocks say. The answer of a node that
-    keeps another value all the same has a problem.
+    Each secret gets a version higher than any that these nodes hold for it, so the change takes effect regardless of
+    their clocks. If a node still keeps another value, its answer has `problem` set.
     """
     versions: dict[tuple[str, str], list[int]] = {}
     for known in stored_secrets(environ, ask):
@@ -58,7 +63,9 @@ def keep_secrets(
 
 
 def stored_secrets(environ: Mapping[str, str], ask: Ask | None = None) -> list[Secret]:
-    """Return the secrets of all nodes that answer, with deletions, once for each node."""
+    """Return the secrets of all nodes that answer, including deletion records. A secret appears once for each node that
+    has it.
+    """
     answers = ask_until_answered(environ, courier.AllSecrets(), None, ask).answers
     return [secret for answer in answers.values() if not answer.problem for secret in _secrets_in(answer)]
 
@@ -70,7 +77,11 @@ def _secrets_in(answer: courier.NodeAnswer) -> list[Secret]:
 def _find_refusals(
     environ: Mapping[str, str], change: Secret, outcome: courier.PeerAnswers, ask: Ask | None
 ) -> dict[str, courier.NodeAnswer]:
-    """Check the nodes that changed nothing. Such a node has the value already, as after a lost answer, or it has dropped the change."""
+    """Return a refusal for each node that dropped the change.
+
+    A node that reports no change has either dropped it or has the value already (for example after a lost answer), so
+    its secrets are read back to find out which.
+    """
     nodes = tuple(node for node, answer in outcome.answers.items() if not answer.problem and answer.data == _UNCHANGED)
     if not nodes:
         return {}
@@ -86,7 +97,10 @@ def _find_refusals(
 def ask_until_answered(
     environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, ask: Ask | None = None
 ) -> courier.PeerAnswers:
-    """Ask for work that is safe to repeat. A change of the view can lose answers of what was done: those nodes are asked again."""
+    """Send an idempotent request, and repeat it for nodes whose answer was lost.
+
+    A membership change can lose the answers for work that was done.
+    """
     errand = ask or ask_peers
     answers: dict[str, courier.NodeAnswer] = {}
     deadline = _boottime_s() + AGAIN_SECONDS
@@ -107,14 +121,17 @@ def ask_until_answered(
 def ask_peers(
     environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, *, seconds: float = 30.0
 ) -> courier.PeerAnswers:
-    """The answers by node. Raises CommandFailed(102) when the cluster does not run here, (4) without permission."""
+    """Send a request to `nodes` through the local peer RPC service, and return the answers by node.
+
+    Raises CommandFailed(102) if the cluster is not running on this node, and CommandFailed(4) if permission is denied.
+    """
     path = os.path.join(run_dir(environ), courier.SOCKET_NAME)
     body = courier.encode(courier.PeerRequest(work=work, nodes=nodes, timeout_ms=int(seconds * 1000)))
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(seconds + _MARGIN_SECONDS)
         try:
             connection.connect(path)
-            connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # commands end by SIGPIPE
+            connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command
             outcome = courier.decode_outcome(frames.receive(connection, courier.FRAME_BYTES_MAX))
         except PermissionError:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"No permission to ask {path}: be root") from None

@@ -1,4 +1,7 @@
-"""The commands that agents and monitoring call all the time, and those that compute for long: loaded before the first call."""
+"""The modules that the tool server imports before the first call.
+
+They are the commands that agents and monitoring call frequently, and those that run long computations.
+"""
 
 from __future__ import annotations
 

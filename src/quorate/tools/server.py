@@ -1,15 +1,19 @@
-"""The tool server: one process on a node that has everything imported and runs the commands for the thin clients.
+"""The tool server: a long-running process on each node that has all commands imported and runs them for thin clients.
 
-`python -m quorate.tools.server --config FILE` listens on RUN_DIR/tools.sock. A call brings its arguments, directory and
-environment; its output goes back as it is written, then its exit code. Each call has a thread of its own; nothing is
-shared between calls. Decided here: who is served (root; others run the command themselves, so that no file is opened with
-rights the caller does not have), how many at once, how much output, and which commands cannot be run on
-behalf of another process (those that refresh a screen or start an editor). After an upgrade under a running node, callers run
-all commands themselves: what this process would still import is of another version than what it has.
+`python -m quorate.tools.server --config FILE` listens on RUN_DIR/tools.sock. A call carries its arguments, working
+directory and environment. Its output is streamed back, followed by its exit code. Each call runs in its own thread, and
+calls share no state.
 
-Frames both ways: one letter, 4 bytes length (big endian), data. From the client: `C` the call, `I` standard input
-(empty: its end). From the server: `1`, `2` output, `I` standard input is wanted, `0` the exit code in decimal, `X` run it
-yourself.
+This module limits the number of concurrent calls and the size of their output. It also decides when the client must run
+the command itself:
+
+- The caller is not root. This ensures that no file is opened with privileges that the caller lacks.
+- The command cannot run on behalf of another process, because it refreshes a screen or starts an editor.
+- quorate was upgraded while the node was running. Modules imported now would not match those already loaded.
+
+In both directions, a frame is a one-character kind, a 4-byte big-endian length, and the data. The client sends `C` (the
+call) and `I` (standard input; empty at its end). The server sends `1` and `2` (output), `I` (a request for standard
+input), `0` (the exit code in decimal) and `X` (run the command yourself).
 """
 
 from __future__ import annotations
@@ -37,20 +41,23 @@ from .failure import CommandFailed, Exit
 from .invocation import INPUT_BYTES_MAX, Invocation, Terminal
 from .workers import WorkerPool
 
-CALLS_MAX = TOOLS.limits[CONNECTIONS].root  # at once; more wait to be accepted
+CALLS_MAX = TOOLS.limits[CONNECTIONS].root  # concurrent calls; further ones wait to be accepted
 CALL_BYTES_MAX = 4 * 1024 * 1024
 OUTPUT_BYTES_MAX = 128 * 1024 * 1024
 FLUSH_BYTES = 32 * 1024
-CLIENT_SECONDS = 60.0  # a client that neither reads nor writes for so long is dropped
-UMASK = 0o022  # of this process; a caller with another one writes its files itself
-LAST_SECONDS = 4.0  # which the calls have to end when this process is to end; the supervisor waits for five
-FRAME_SECONDS = 30.0  # from the beginning of a frame to its end; for the call itself from the connection on
+CLIENT_SECONDS = 60.0  # a client that neither reads nor writes for this long is dropped
+UMASK = 0o022  # this process's umask; a caller with a different one writes its files itself
+LAST_SECONDS = 4.0  # time for running calls to finish at shutdown; the supervisor waits five seconds
+FRAME_SECONDS = 30.0  # time limit for receiving one frame; for the call frame it counts from the connection
 SOCKET_NAME = "tools.sock"
 _CREDENTIALS = struct.Struct("iII")
 
 
 def installed_version() -> tuple[int, int]:
-    """A mark of the files on the disk: an installation replaces each of them. (0, 0): they are gone."""
+    """Return a fingerprint of the installed code, or (0, 0) if it has been removed.
+
+    An installation replaces every file, so the inode and modification time of one file are enough.
+    """
     try:
         facts = os.stat(_ANY_FILE)
     except OSError:
@@ -61,15 +68,15 @@ def installed_version() -> tuple[int, int]:
 _ANY_FILE = os.path.join(_build.installed_directory(), "__init__.py")
 _LOADED_VERSION = (
     installed_version()
-)  # the supervisor loads this module when it starts, and a server that is started again is its fork
+)  # the supervisor imports this module at startup, and a restarted server is a fork of the supervisor
 
 
 class CallerGone(Exception):
-    """The caller went away or broke the rules of the frames; its call ends."""
+    """The caller disconnected or violated the framing protocol, which aborts its call."""
 
 
 class ClientCall(msgspec.Struct, frozen=True, kw_only=True):
-    """What a thin client sent."""
+    """A command invocation as sent by a thin client."""
 
     name: str
     args: list[str]
@@ -106,7 +113,7 @@ def parse_call(body: bytes) -> ClientCall:
 
 
 class Channel:
-    """The client's end of one call: frames in and out, bounded, in the order written."""
+    """The connection to the client of one call. It sends and receives frames in order and enforces the size limits."""
 
     def __init__(self, connection: socket.socket) -> None:
         self.connection = connection
@@ -116,8 +123,11 @@ class Channel:
         self._sent = 0
 
     def receive(self, limit: int, *, waits: bool = True) -> tuple[bytes, bytes]:
-        """Read one frame, and return its kind and its data. `waits`: for its first letter as long as for anything else, since a person may
-        be typing."""
+        """Read one frame and return its kind and data.
+
+        With `waits`, allow `CLIENT_SECONDS` for the first byte before the frame's own time limit starts, because a
+        person may be typing.
+        """
         kind = self._exactly(1, _boottime() + CLIENT_SECONDS) if waits else b""
         until = _boottime() + FRAME_SECONDS
         header = kind + self._exactly(5 - len(kind), until)
@@ -178,7 +188,7 @@ class Channel:
             pieces.append(data)
 
     def finish(self, code: int) -> None:
-        """Last output and the exit code in one packet."""
+        """Send the remaining output and the exit code in a single write."""
         tail = _frame(b"0", b"%d" % code)
         if self._pending:
             data = b"".join(self._pending)
@@ -187,6 +197,7 @@ class Channel:
         self._raw(tail)
 
     def refer_back(self) -> None:
+        """Tell the client to run the command itself."""
         self._send(b"X", b"")
 
     def _send(self, kind: bytes, data: bytes) -> None:
@@ -200,6 +211,8 @@ class Channel:
 
 
 class ChannelSink(msgspec.Struct, frozen=True):
+    """A text stream that writes to the client's standard output (`kind` 1) or standard error (`kind` 2)."""
+
     channel: Channel
     kind: bytes
 
@@ -216,8 +229,15 @@ def _frame(kind: bytes, data: bytes) -> bytes:
 
 
 class Server:
-    """The tool server. `run`: executes one command (`cli.execute`); `local`: tells which calls only the client itself can run; `long`:
-    which are for the pool of workers."""
+    """The tool server.
+
+    The constructor takes these callbacks:
+
+    - `run` executes one command (`cli.execute`).
+    - `local` returns whether only the client itself can run a call.
+    - `allowed` returns whether a UID is served.
+    - `long` returns whether a call is long-running and belongs in the worker pool.
+    """
 
     def __init__(
         self,
@@ -251,17 +271,17 @@ class Server:
             os.unlink(temporary)
         except FileNotFoundError:
             pass
-        former = os.umask(0o177)  # who would not be served must not take the place of those who are
+        former = os.umask(0o177)  # users who would not be served must not occupy connection slots
         try:
             listener.bind(temporary)
         finally:
             os.umask(former)
         listener.listen(128)
-        os.rename(temporary, self.path)  # takes the place of a dead server's socket in one step
+        os.rename(temporary, self.path)  # atomically replaces the socket of a dead server
         self._listener = listener
 
     def serve(self) -> None:
-        """Serve calls until `close`. Who has called before gets an answer, for as long as `LAST_SECONDS` allow."""
+        """Serve calls until `close`, then give the calls in flight up to `SHUTDOWN_GRACE_SECONDS` to finish."""
         listener = self._listener
         assert listener is not None
         with listener:
@@ -269,7 +289,7 @@ class Server:
                 self._slots.acquire()
                 try:
                     connection, _ = listener.accept()
-                except OSError:  # closed, and nobody waits any more
+                except OSError:  # the listener is closed and its backlog is empty
                     self._slots.release()
                     break
                 threading.Thread(target=self._serve_one, args=(connection,), daemon=True).start()
@@ -280,7 +300,7 @@ class Server:
             self._slots.acquire(timeout=max(0.0, until - _boottime()))
 
     def close(self) -> None:
-        """Stop listening, so that nobody can call any more."""
+        """Stop accepting new calls."""
         if self._listener is not None:
             self._listener.shutdown(socket.SHUT_RDWR)
 
@@ -289,8 +309,8 @@ class Server:
             with connection:
                 self._converse(connection)
         except (CallerGone, OSError):
-            pass  # nobody is left to be told
-        except Exception:  # our bug: this call ends, the others go on, the journal has the trace
+            pass  # the client is gone, so there is no one to report to
+        except Exception:  # a bug: abort only this call, and send the traceback to the journal
             traceback.print_exc()
         finally:
             self._slots.release()
@@ -308,14 +328,15 @@ class Server:
         if not self._allowed(uid) or installed_version() != _LOADED_VERSION or self._local(call):
             channel.refer_back()
             return
-        if self._long(call) or call.environ.get("TZ") != os.environ.get("TZ"):  # a process has one time zone
+        # the time zone is process-wide, so another one needs a worker
+        if self._long(call) or call.environ.get("TZ") != os.environ.get("TZ"):
             if self._pool is None or not self._pool.hand_over(connection, body):
                 channel.refer_back()
             return
         self.answer(channel, call)
 
     def answer_aside(self, connection: socket.socket, body: bytes) -> None:
-        """One call, in a process that is there for it alone."""
+        """Run one call in a worker process dedicated to it, using the caller's time zone."""
         connection.settimeout(CLIENT_SECONDS)
         call = parse_call(body)
         os.environ.pop("TZ", None)
@@ -325,9 +346,10 @@ class Server:
         try:
             self.answer(Channel(connection), call)
         except (CallerGone, OSError):
-            pass  # nobody is left to be told
+            pass  # the client is gone, so there is no one to report to
 
     def answer(self, channel: Channel, call: ClientCall) -> None:
+        """Run the call's command, and send its output and exit code to the client."""
         out = ChannelSink(channel, b"1")
         invocation = Invocation(
             name=call.name,
@@ -343,8 +365,11 @@ class Server:
 
 
 def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[], None] = lambda: None) -> int:
-    """The process, once forked or started. `directory`: of the sockets, instead of the configuration's. `has_forked`: called when threads
-    may begin."""
+    """Run the server in a newly forked or started process, and return its exit code.
+
+    `directory` overrides the configured socket directory. `has_forked` is called after the worker pool has forked, when
+    it is safe to start threads.
+    """
     os.umask(UMASK)
     try:
         directory = directory or run_dir(environ)
@@ -377,7 +402,7 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
 
 
 def main(argv: list[str] | None = None) -> int:
-    import argparse  # the supervisor has this module, too, and never asks for arguments
+    import argparse  # imported lazily: the supervisor also loads this module and never parses arguments
 
     parser = argparse.ArgumentParser(prog="quorate-tools", description="Runs the short commands for their thin clients")
     parser.add_argument("--config", help="quorate.toml of this node")

@@ -1,4 +1,8 @@
-"""What the subcommands of `quorate` share: their lines of output, how they end on a failure, and how a staged change is agreed."""
+"""Helpers that the subcommands of `quorate` share: printing output, reporting failures, and previewing and confirming a
+staged change.
+
+A staged change is a configuration change that is prepared but not yet committed.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,10 @@ from .failure import CommandFailed, Exit
 
 
 def echo(lines: Sequence[str]) -> None:
-    """All at once, each in one line whatever it holds; whoever reads may stop at any of them."""
+    """Print lines in a single write, with control characters escaped so that each stays one line.
+
+    If the reader has closed the pipe, exit silently with status 141.
+    """
     try:
         click.echo("\n".join(map(one_line, lines)))
     except BrokenPipeError:
@@ -25,17 +32,21 @@ def echo(lines: Sequence[str]) -> None:
 
 
 def document(data: bytes) -> None:
-    """Print a document for programs: as it is, but for what would do something to a terminal."""
+    """Print a machine-readable document unchanged, except for characters that would affect a terminal."""
     click.echo(data.decode() if sys.stdout.isatty() else data, nl=False)
 
 
 def show_change(difference: Sequence[str], foreseen: Sequence[str]) -> None:
+    """Print the diff of a configuration change, and what the cluster would do as a result."""
     echo(["The configuration would change:", *difference, "", "The cluster would then:"])
     echo([f"  {line}" for line in foreseen or ["do nothing"]])
 
 
 def is_agreed(question: str = "Change it", undone: str = "Nothing was changed") -> bool:
-    """Ask for a yes, at a terminal only. Without one, `undone` is said."""
+    """Ask the user to confirm, and return the answer. Without a terminal, the answer is no.
+
+    If the answer is no, `declined_message` is printed.
+    """
     if not sys.stdin.isatty():
         click.echo(f"{undone}; --yes does it", err=True)
         return False
@@ -51,7 +62,9 @@ config_option = click.option("--config", metavar="PATH", help=CONFIG_HELP)
 
 
 def told(command: Callable[_P, int]) -> Callable[_P, int]:
-    """Make a command say whatever ends it on standard error, behind `error:`."""
+    """Decorate a command so that it prints a CommandFailed or SettingsError to stderr, prefixed with `error:`, and
+    returns the exit code.
+    """
 
     @functools.wraps(command)
     def run(*given: _P.args, **named: _P.kwargs) -> int:
@@ -68,7 +81,9 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
 
 
 def told_plainly(command: Callable[_P, int]) -> Callable[_P, int]:
-    """Make a command say its CommandFailed on standard error, behind `quorate:`."""
+    """Decorate a command so that it prints a CommandFailed to stderr, prefixed with `quorate:`, and returns the exit
+    code.
+    """
 
     @functools.wraps(command)
     def run(*given: _P.args, **named: _P.kwargs) -> int:

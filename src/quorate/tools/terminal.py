@@ -1,7 +1,7 @@
-"""Text for people at a terminal: colours, and sentences in lines of a certain width.
+"""Formatting of text for a terminal: colouring and line wrapping.
 
-A text is made without colours and painted last, so that scripts get it as it is. A colour only repeats what the words say.
-`Invocation.wants_colours` decides whether there are any.
+Text is built without colours and coloured last, so scripts get the plain text. A colour never adds information that the
+words lack. `Invocation.wants_colours` decides whether colours are used.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ BOLD, RED, GREEN, YELLOW, ALARM = "1", "31", "32", "33", "1;31"  # ALARM: bold a
 
 
 class ColourRule(msgspec.Struct, frozen=True):
-    """A pattern with its colour. The first group of `pattern` is painted, or all of it if there is none."""
+    """A pattern and the ANSI style for its match. The first group of `pattern` is coloured, or the whole match if it
+    has no group.
+    """
 
     pattern: re.Pattern[str]
     style: str
@@ -27,7 +29,7 @@ def rule(pattern: str, style: str) -> ColourRule:
 
 
 def paint(text: str, rules: Sequence[ColourRule]) -> str:
-    """Colour each line of a text by the first rule that fits."""
+    """Colour each line of a text by the first rule that matches it."""
     return "\n".join(_painted(line, rules) for line in text.split("\n"))
 
 
@@ -41,11 +43,15 @@ def _painted(line: str, rules: Sequence[ColourRule]) -> str:
 
 
 _COMMAND = re.compile(r"`[^`]*`")
-_JOINT = "\0"  # stands for a space at which no line may end
+_JOINT = "\0"  # placeholder for a space at which a line must not be broken
 
 
 def paragraph(text: str, width: int, indent: str = "", commands: Iterable[str] = ()) -> list[str]:
-    """What stands in backquotes and these `commands` stay whole, also when that makes a line longer: they are there to be copied."""
+    """Wrap a text to `width`, and return its lines.
+
+    Spans in backquotes and the given `commands` are never broken, even if a line gets too long, because users copy
+    them.
+    """
     held = _COMMAND.sub(lambda command: command[0].replace(" ", _JOINT), text)
     for command in commands:
         held = held.replace(command, command.replace(" ", _JOINT))

@@ -1,4 +1,8 @@
-"""Times as people write them, in local time: `yesterday 18:00`, `2 hours ago`, `monday`, `2026-11-21 13:05`, `2h`."""
+"""Parses times as people write them, in local time: `yesterday 18:00`, `2 hours ago`, `monday`, `2026-11-21 13:05`,
+`2h`.
+
+The module also holds the limits for clock skew between nodes, and formats durations.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,10 @@ _CLOCK = ("%H:%M:%S", "%H:%M")
 
 
 def parse_time(text: str, now: float) -> int:
-    """Wall seconds. A day without a time is its beginning. Raises ValueError with the forms that are possible."""
+    """Parse a time, and return it in seconds since the epoch. A day without a time means the start of that day.
+
+    Raises ValueError with a list of the accepted formats.
+    """
     plain = re.sub(r"\s+", " ", text.strip())
     words = plain.lower()
     if words == "now":
@@ -37,7 +44,7 @@ def parse_time(text: str, now: float) -> int:
 
 
 def _day(word: str, now: float) -> datetime.date:
-    """The last day of that name; today is none."""
+    """Return the date of "today", "yesterday" or a weekday. A weekday means its most recent occurrence before today."""
     today = datetime.date.fromtimestamp(now)
     if word in ("today", "yesterday"):
         return today - datetime.timedelta(days=word == "yesterday")
@@ -59,15 +66,15 @@ def _local(text: str, form: str) -> int | None:
         return None
 
 
-# How far the clocks of two machines may be apart, and saying it.
+# Limits for the clock skew between two machines, and its formatting.
 
 
-CLOCK_MS_MAX = 3_600_000  # beyond that a node is not taken in
-CLOCK_MS_WISE = 2_000  # as the doctor has it
+CLOCK_MS_MAX = 3_600_000  # a node with more skew is not admitted to the cluster
+CLOCK_MS_WISE = 2_000  # the same threshold as in `quorate doctor`
 
 
 def time_words(ms: float) -> str:
-    """`5 years`, `3 minutes`, `12 s`."""
+    """Format a duration roughly, such as `5 years`, `3 minutes` or `12 s`."""
     seconds = ms / 1000
     for unit, length in (("years", 31_556_952), ("days", 86_400), ("hours", 3600), ("minutes", 60)):
         if seconds >= 2 * length:

@@ -1,8 +1,9 @@
-"""Calls that compute for long, in processes of their own: beside the tool server instead of in one of its threads.
+"""Runs CPU-heavy calls of the tool server in separate processes instead of in its threads.
 
-`WorkerPool.begin` forks, while the server has no thread yet, a process that has everything imported. It is handed the connection of
-a caller with what was asked, forks once more and answers there, so that seconds of scheduling hold nobody up and end when
-the caller goes away. It ends with the server.
+`WorkerPool.start` forks a fork server while the tool server has no threads yet, so that process has everything
+imported. For each call, it receives the request and the caller's connection, and forks a worker that replies on that
+connection. Seconds of scheduling therefore block no other caller, and the work stops when the caller disconnects. The
+fork server exits with the tool server.
 """
 
 from __future__ import annotations
@@ -16,13 +17,15 @@ import threading
 import traceback
 from collections.abc import Callable
 
-PROCESSES_MAX = 4  # at once; more wait
-_BODY_BYTES_MAX = 64 * 1024  # what is asked for has to fit into one message
+PROCESSES_MAX = 4  # concurrent workers; further calls wait
+_BODY_BYTES_MAX = 64 * 1024  # a request must fit in one message
 _POLLRDHUP = 0x2000
 
 
 class WorkerPool:
-    """The server's end. One message is one call: its body, with the connection's descriptor."""
+    """The tool server's handle on the fork server. Each call is one message: the request body with the descriptor of
+    the connection.
+    """
 
     def __init__(self, end: socket.socket, process: int) -> None:
         self._end = end
@@ -31,7 +34,7 @@ class WorkerPool:
 
     @classmethod
     def begin(cls, serve: Callable[[socket.socket, bytes], None]) -> WorkerPool:
-        """`serve` answers one call on its connection, in a process that ends afterwards."""
+        """Start the fork server. `serve` answers one call on its connection, in a worker process that exits afterwards."""
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         process = os.fork()
         if process == 0:
@@ -39,7 +42,8 @@ class WorkerPool:
             try:
                 ours.close()
                 code = _mother(theirs, serve)
-            except BaseException:  # whatever it is, this process ends here and not in the server's code
+            # on any error, this process must exit here and not return into the server's code
+            except BaseException:
                 traceback.print_exc()
             finally:
                 os._exit(code)
@@ -47,7 +51,10 @@ class WorkerPool:
         return cls(ours, process)
 
     def hand_over(self, connection: socket.socket, body: bytes) -> bool:
-        """Hand a call over to the worker process. False: it cannot be taken (too long, or the process is gone); the caller is to run it."""
+        """Pass a call to the fork server, and return whether it was accepted.
+
+        If it was not (the body is too long, or the fork server is gone), the caller must run it itself.
+        """
         if len(body) > _BODY_BYTES_MAX:
             return False
         try:
@@ -62,6 +69,9 @@ class WorkerPool:
 
 
 def _mother(end: socket.socket, serve: Callable[[socket.socket, bytes], None]) -> int:
+    """Fork a worker for each call, at most `PROCESSES_MAX` at a time. Return the exit code when the tool server closes
+    the channel.
+    """
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     gc.freeze()
@@ -69,7 +79,7 @@ def _mother(end: socket.socket, serve: Callable[[socket.socket, bytes], None]) -
     while True:
         body, descriptors, _, _ = socket.recv_fds(end, _BODY_BYTES_MAX, 1)
         if not descriptors:
-            return 0  # the server has ended
+            return 0  # the tool server has exited
         while running:
             ended, _ = os.waitpid(-1, 0 if running >= PROCESSES_MAX else os.WNOHANG)
             if not ended:
@@ -83,10 +93,10 @@ def _mother(end: socket.socket, serve: Callable[[socket.socket, bytes], None]) -
 
 
 def _answer(connection: socket.socket, body: bytes, serve: Callable[[socket.socket, bytes], None]) -> None:
-    """Serve one call in a forked process, and end the process. Never returns."""
+    """Serve one call in a forked process, and exit. Never returns."""
     code = 1
     try:
-        gc.disable()  # the process ends with the call
+        gc.disable()  # the process exits after this call
         threading.Thread(target=_end_with_caller, args=(connection.fileno(),), daemon=True).start()
         with connection:
             serve(connection, body)

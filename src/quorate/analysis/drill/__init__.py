@@ -1,1 +1,3 @@
-"""`quorate drill`: whether the nodes could take over, asked without an outage (`check`) or really tried (`trial`)."""
+"""`quorate drill` tests whether services could fail over, either without an outage (`check`) or by really moving them
+(`trial`).
+"""

@@ -1,4 +1,6 @@
-"""`quorate drill --check`: each node tells its facts about the services, and here they are compared. Nothing is started or stopped."""
+"""`quorate drill --check`: collects each node's facts about the services and compares them. Nothing is started or
+stopped.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ from .services import DrilledService, services
 
 LOOK_SECONDS = 300.0
 AGAIN_SECONDS = 60.0
-KEPT_MAX = 50  # defects of a service that are remembered
+KEPT_MAX = 50  # problems that are stored per service
 ON_ANOTHER = "drill.on-other-node"
 
 
@@ -32,18 +34,19 @@ def _now() -> float:
 
 
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a check: what each node lacks to start the services. `unseen`: what could not be looked at, with the node."""
+    """The result of a readiness check."""
 
     services: tuple[DrilledService, ...]
     nodes: tuple[str, ...]
-    lacks: tuple[Lack, ...]
-    unseen: tuple[str, ...]
+    lacks: tuple[Lack, ...]  # what each node lacks to start the services
+    unseen: tuple[str, ...]  # what could not be inspected, with the node
     at: int
     took_s: float
-    notes: tuple[str, ...] = ()  # what can never be compared: it is on a disk that another node has
-    ports: tuple[int, ...] = ()  # TCP, on which the services wait for clients
+    notes: tuple[str, ...] = ()  # what can never be compared, because it is on a disk that another node has
+    ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
 
     def of(self, service: DrilledService, node: str | None = None) -> tuple[Lack, ...]:
+        """Return the problems that affect a service, optionally only on one node."""
         parts = {*service.parts}
         return tuple(each for each in self.lacks if parts & {*each.services} and (node is None or each.node == node))
 
@@ -94,7 +97,7 @@ def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
 
 
 def _only(answer: Readiness, found: tuple[DrilledService, ...]) -> Readiness:
-    """A node's answer without the services that may not run on the node."""
+    """Return a node's reply without the services that may not run on that node."""
     allowed = {part for service in found if answer.node in service.nodes for part in service.parts}
     return msgspec.structs.replace(
         answer, services={name: told for name, told in answer.services.items() if name in allowed}
@@ -104,7 +107,9 @@ def _only(answer: Readiness, found: tuple[DrilledService, ...]) -> Readiness:
 def _asked(
     environ: Mapping[str, str], works: Mapping[str, CouldStart], seconds: float, unseen: list[str]
 ) -> dict[str, Readiness]:
-    """The same question to all goes out once."""
+    """Send each node its request and return the replies. Identical requests are sent only once. Failures are appended
+    to `unseen`.
+    """
     found: dict[str, Readiness] = {}
     groups: list[tuple[CouldStart, list[str]]] = []
     for node, work in works.items():
@@ -127,7 +132,7 @@ def _asked(
 
 
 def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
-    """Store the result of a check on all nodes, for the doctor. Return the nodes that could not keep it."""
+    """Store the result of a check on all nodes, for `quorate doctor`. Return the nodes that could not store it."""
     checks = tuple(
         ServiceCheck(
             service=part,
@@ -149,7 +154,7 @@ def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
 
 
 def pieces(checks: tuple[ServiceCheck, ...]) -> Iterator[tuple[ServiceCheck, ...]]:
-    """Divide the checks into pieces that each fit into one message of the group."""
+    """Split the checks into batches that each fit into one group message."""
     piece: list[ServiceCheck] = []
     size = 0
     for check in checks:

@@ -1,4 +1,6 @@
-"""How long a drill will interrupt a service: the simulator plays the same move or power cut, with the recorded times of the agents."""
+"""Predicts the outage of a drill (a test failover) by simulating the same move or power cut with the agents' recorded
+durations.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +19,16 @@ from quorate.model.sentences import say
 from .services import DrilledService
 from .trial import DOWN
 
-SEEDS = (1,)  # a move and a power cut that is asked for have no races
+SEEDS = (1,)  # a requested move or power cut has no races, so one seed is enough
 
 
 def predicted_ms(
     inputs: Inputs, service: DrilledService, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()
 ) -> int:
-    """The longest time without one of the service's parts. -1: it cannot be played. `DOWN`: one of them stays down."""
+    """Return the longest outage of any of the service's primitives.
+
+    Return -1 if the scenario cannot be simulated, or `DOWN` if a primitive stays down.
+    """
     found = []
     for seed in SEEDS:
         cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
@@ -39,7 +44,7 @@ def predicted_ms(
 
 
 def by_move(service: DrilledService, home: str, target: str) -> Callable[[ProvedCluster], None]:
-    """The step that moves a service in the simulator: somebody on `home` prefers `target`."""
+    """Return the simulator step that moves a service: a client on `home` adds a location constraint for `target`."""
     constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
     if service.is_promotable:
         constraint.set("role", "Promoted")
@@ -56,7 +61,7 @@ def by_move(service: DrilledService, home: str, target: str) -> Callable[[Proved
 
 
 def by_power(home: str, asker: str) -> Callable[[ProvedCluster], None]:
-    """The fence device cuts the power of `home`; `asker` asks for it."""
+    """Return the simulator step in which `requester` has the fence device cut the power of `home`."""
 
     def begin(cluster: ProvedCluster) -> None:
         cluster.watch.begin()

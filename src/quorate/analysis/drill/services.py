@@ -1,4 +1,9 @@
-"""What can be drilled: the services of a configuration, the nodes that may run them, and what is against a drill."""
+"""Finds the services that a drill (a test failover) can use, the nodes that may run them, and the reasons not to start
+a drill.
+
+A service is a top-level resource. Its *parts* are its primitives, and its *home* is the node on which it runs before
+the drill.
+"""
 
 from __future__ import annotations
 
@@ -30,20 +35,22 @@ BY_HAND = "cli-"
 
 
 class DrilledService(msgspec.Struct, frozen=True, kw_only=True):
-    """A service that a drill can check or move. `id`: of the group, the clone or the primitive. `nodes`: those that the configuration
-    allows. `active`: where it runs."""
+    """A service that a drill can check or move."""
 
-    id: str
-    parts: tuple[str, ...]
-    nodes: tuple[str, ...]
-    active: tuple[str, ...]
+    id: str  # the id of the group, clone or primitive
+    parts: tuple[str, ...]  # the ids of its primitives
+    nodes: tuple[str, ...]  # the nodes that the configuration allows
+    active: tuple[str, ...]  # the nodes on which it runs
     is_clone: bool = False
     is_promotable: bool = False
 
 
 def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[DrilledService, ...]:
-    """The services of the configuration. `wanted`: groups, clones or parts of them; nothing: all. Raises CommandFailed for a name that does
-    not exist."""
+    """Return the services of the configuration.
+
+    `names` selects services by the id of a group, a clone or one of their members. If it is empty, all are returned.
+    Raises CommandFailed for an unknown name.
+    """
     ws = constrained(cib, now)
     tops = [
         top for top in ws.resources if not top.removed and not top.is_fencing_device and not top.is_remote_connection
@@ -75,13 +82,15 @@ def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[DrilledS
 
 
 def _active(top: Resource) -> tuple[str, ...]:
-    """The nodes on which a resource runs; for a promotable clone, those on which it is promoted."""
+    """Return the nodes on which a resource runs. For a promotable clone, return those on which it is promoted."""
     parts = [part for part in primitives(top) if not top.promotable or part.role is Role.PROMOTED]
     return tuple(dict.fromkeys(node.name for part in parts for node in part.running_on))
 
 
 def place_of(cib: Cib, now: int, service: DrilledService) -> str | None:
-    """The node on which all of it runs, and nothing of it is under way; None: there is none at the moment."""
+    """Return the one node on which the whole service runs with no pending or failed action, or None if there is no such
+    node now.
+    """
     ws = unpack(cib.root, now)
     top = next((each for each in ws.resources if each.id == service.id), None)
     parts = list(primitives(top)) if top is not None else []
@@ -95,9 +104,11 @@ def place_of(cib: Cib, now: int, service: DrilledService) -> str | None:
 
 
 def passed_by(before: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
-    """The node that has taken all of it over since `before` and given it back already, as when its home boots at once.
+    """Return the node that took over the whole service since the CIB `before` and has already given it back, or None.
 
-    A history keeps only the last action, so what was stopped without a failure has run there."""
+    This happens if the home node reboots quickly. The history keeps only the last action, so a primitive that was
+    stopped without a failure must have run on that node.
+    """
     ran = {"promote", "demote"} if service.is_promotable else {"start", "stop"}
     for node in (name for name in service.nodes if name != home):
         new = [_entries(cib, node, part) - _entries(before, node, part) for part in service.parts]
@@ -110,7 +121,7 @@ def passed_by(before: Cib, cib: Cib, service: DrilledService, home: str) -> str 
 
 
 def _entries(cib: Cib, node: str, part: str) -> set[tuple[str, str, str]]:
-    """Key, operation and exit code of each action that changes something."""
+    """Return the transition key, operation and exit code of each history entry that is not a monitor."""
     history = find_history(cib, node, part)
     return {
         (entry.get("transition-key", ""), entry.get("operation", ""), entry.get("rc-code", ""))
@@ -120,8 +131,7 @@ def _entries(cib: Cib, node: str, part: str) -> set[tuple[str, str, str]]:
 
 
 def _allowed(ws: WorkingSet, top: Resource) -> Iterator[str]:
-    """The online nodes on which the configuration lets a resource run, whatever has failed there, and whoever has banned it for the
-    moment."""
+    """Yield the online nodes on which the configuration allows a resource to run, ignoring failures and manual bans."""
     for node in ws.ordered_nodes:
         if (
             node.online
@@ -140,14 +150,15 @@ def _is_barred(part: Resource, node: int) -> bool:
     return any(not str(reason.subject).startswith(BY_HAND) for reason in found)
 
 
-# Why a drill is not begun: it must never leave a service without a second place, nor begin where something else is going on.
+# Preconditions. A drill must never leave a service without a second node to run on, or start while something else is in
+# progress.
 
 
 _DAY = 86_400
 
 
 def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int) -> Iterator[str]:
-    """The reasons not to begin a drill, each with what to do."""
+    """Yield the reasons not to start a drill, each with its remedy."""
     if not status.quorate:
         yield "this side of the cluster has no quorum, so it could not bring the service back; `crm status` says who is missing"
     options = options_at(cib, now)
@@ -171,7 +182,7 @@ def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int)
 
 
 def against_power_cut(home: str, own: str, tried: Mapping[str, Tried], now: int) -> Iterator[str]:
-    """The reasons not to cut the power of `home`. `own`: the node on which the command runs."""
+    """Yield the reasons not to cut the power of `home`. `local_node` is the node on which the command runs."""
     if home == own:
         yield f"--hard would cut the power of this node, and nobody would be left to measure: run it on another node than {home}"
     known = tried.get(home, Tried())
@@ -181,14 +192,14 @@ def against_power_cut(home: str, own: str, tried: Mapping[str, Tried], now: int)
         yield f"{home} was last fenced more than {TEST_DAYS_MAX} days ago; test it first: stonith_admin --reboot {home}"
 
 
-# Whether the cluster would really take a service over, as its scheduler decides it: standby, failures, bans and quorum count.
+# Ask the scheduler whether the service would really fail over, taking standby, failures, bans and quorum into account.
 
 
-_SECONDS = 600  # in which the simulated preference holds
+_SECONDS = 600  # how long the simulated location preference lasts
 
 
 def able(service: DrilledService, home: str, cib: Cib, now: int) -> tuple[str, ...]:
-    """Nodes to which it would go, all of it, when somebody prefers them."""
+    """Return the nodes to which the whole service would move if a constraint preferred them."""
     return tuple(node for node in service.nodes if node != home and _goes_to(service, home, node, cib, now))
 
 
@@ -212,8 +223,10 @@ def _goes_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) 
 def hindrances(
     service: DrilledService, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None
 ) -> Iterator[str]:
-    """The reasons why a drill could not move the service, or would harm the cluster. `settings`: for a power cut, which takes all that runs
-    on `home`; None: the service only moves."""
+    """Yield the reasons why a drill could not move the service, or would harm the cluster.
+
+    Pass `settings` for a power cut, which affects everything that runs on `home`. Pass None for a plain move.
+    """
     top = next((each for each in unpack(cib.root, now).resources if each.id == service.id), None)
     if top is not None and not all(part.managed for part in primitives(top)):
         yield f"{service.id} is not managed, so the cluster does not move it: crm resource manage {service.id}"

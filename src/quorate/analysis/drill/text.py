@@ -1,4 +1,4 @@
-"""What `quorate drill` says: the result of a check, and the report of a drill."""
+"""The output of `quorate drill`: the result of a readiness check, and the report of a drill (a test failover)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.tools.history.text import stamp
 
 from .check import Checked
 
-READY, WARNED, LACKING, UNSEEN = 0, 1, 2, 3  # exit codes, as of the doctor
+READY, WARNED, LACKING, UNSEEN = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`
 WORDS = {"error": "CANNOT START", "warning": "MAY FAIL"}
 
 
@@ -77,7 +77,7 @@ def as_json(checked: Checked) -> str:
     )
 
 
-# The report of a drill, as text or HTML: for whoever wants to see that takeovers work.
+# The report of a drill, as text or HTML. It serves as evidence that failover works.
 
 
 _STYLE = "body{font:16px sans-serif;max-width:50em;margin:2em auto}td,th{text-align:left;padding:.3em 1em .3em 0}"
@@ -113,7 +113,7 @@ def facts(drill: Drill, cluster: str, checked: Checked) -> Iterator[tuple[str, s
 
 
 def differences(drill: Drill, checked: Checked) -> Iterator[str]:
-    """What was not as expected."""
+    """Yield a line for each result that was not as expected."""
     for step in drill.steps:
         if step.predicted_ms >= 0 and step.measured_ms > 2 * max(step.predicted_ms, 500):
             yield f"The {row(step)[0]} took {seconds(step.measured_ms)}; {seconds(step.predicted_ms)} was predicted"

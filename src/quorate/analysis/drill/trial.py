@@ -1,7 +1,9 @@
-"""A takeover that is really tried: there, a look at what a client notices, and back.
+"""Runs a drill (a test failover): moves a service to another node, measures the outage that a client sees, and moves it
+back.
 
-The whole way is one line of the configuration (`model/cib/detour`), committed before anything moves. So the service comes home when this
-program, its node or the DC dies at any moment. What this program does beyond that is to measure, and to shorten the times.
+The service's *home* is the node on which it ran before. The whole round trip is a single location constraint
+(`model/cib/detour`), which is committed before anything moves. The service therefore returns home even if this program,
+its node or the DC dies at any point. Beyond that, this program only measures, and shortens the waits.
 """
 
 from __future__ import annotations
@@ -27,21 +29,23 @@ from quorate.tools.failure import CommandFailed
 
 from .services import DrilledService, passed_by, place_of
 
-# A client of the service, for as long as a drill lasts: how long it gets no answer.
-# It connects to the service's addresses, as a client does. A port that refuses has answered: the address is there. Whoever wants to know
-# more gives a program that asks the service itself. How long that usually takes is no outage; but it may wait by itself until the service
-# is back, and that is one.
+# A client that measures the service's outage during a drill. It connects to the service's addresses as a real client
+# does. A refused connection can count as an answer, because it shows that the address is up. For a deeper check, the
+# user supplies a program that queries the service itself. The program's usual run time is not counted as outage, but
+# any extra time that it spends waiting for the service is.
 
 
 INTERVAL_SECONDS = 0.1
 ANSWER_SECONDS = 1.0
 PROGRAM_SECONDS = 10.0
-_CLOSED_PORT = 9  # "discard", which nobody serves: its refusal says that the address is there
+_CLOSED_PORT = 9  # "discard", which is normally closed; a refusal shows that the address is up
 
 
 class ProbingClient:
-    """A client that keeps asking a service, to measure how long it is away. It takes `addresses` with `ports`, or `program` alone, which
-    ends with 0 when the service answers."""
+    """A client that probes a service continuously to measure its outage.
+
+    It uses either `addresses` with `ports`, or `program`, which must exit with 0 when the service answers.
+    """
 
     def __init__(self, addresses: Sequence[str], ports: Sequence[int], program: str = "") -> None:
         self._program = shlex.split(program)
@@ -51,22 +55,22 @@ class ProbingClient:
         self._needs_port = True
         self._lock = threading.Lock()
         self._end = threading.Event()
-        self._answered = 0.0  # when the last answer had come
-        self._is_served = False  # the last question was answered
-        self._asked_at: float | None = None  # of the question that is open
-        self._usual = 0.0  # seconds for an answer
+        self._answered = 0.0  # when the last answer arrived
+        self._is_served = False  # the last probe succeeded
+        self._asked_at: float | None = None  # when the probe in flight started
+        self._usual = 0.0  # the normal duration of a probe
         self._longest = 0.0
         self._thread = threading.Thread(target=self._ask_always, daemon=True, name="client")
 
     @property
     def name(self) -> str:
-        """What is asked."""
+        """Return a description of what is probed."""
         if self._program:
             return shlex.join(self._program)
         return " ".join(f"{address}:{port}" if self._needs_port else address for address, port in self._targets)
 
     def begin(self) -> bool:
-        """Begin to ask the service. False: there is nothing to ask, or it does not answer even now."""
+        """Start probing. Return False if there is nothing to probe, or if the service does not answer even now."""
         self._targets = [
             (address, port) for address in self._addresses for port in self._ports if self._connects(address, port)
         ]
@@ -82,18 +86,18 @@ class ProbingClient:
         return True
 
     def mark(self) -> None:
-        """What is measured from here on is another step."""
+        """Start the measurement for the next step."""
         with self._lock:
             self._longest = 0.0
 
     def longest_ms(self) -> int:
-        """The longest time without an answer, since the mark; also if that is not over."""
+        """Return the longest outage since `reset_longest`, including one that is still going on."""
         with self._lock:
             longest = max(self._longest, self._silence(_now()))
         return 0 if longest <= 2 * INTERVAL_SECONDS else int(longest * 1000)
 
     def is_served(self, since: float = 0.0) -> bool:
-        """Whether the service answers. `since`: only by an answer that has come later."""
+        """Return whether the service answers. Answers that arrived before `since` do not count."""
         with self._lock:
             is_late = self._asked_at is not None and _now() - self._asked_at > self._usual + ANSWER_SECONDS
             return self._is_served and self._answered >= since and not is_late
@@ -116,7 +120,7 @@ class ProbingClient:
                 self._is_served, self._asked_at = is_served, None
 
     def _silence(self, now: float) -> float:
-        """Seconds since the last answer, without what a question takes anyway."""
+        """Return the seconds since the last answer, minus the normal duration of a probe."""
         asked_at = now if self._asked_at is None else self._asked_at
         return max(asked_at - self._answered, now - self._answered - self._usual)
 
@@ -130,7 +134,8 @@ class ProbingClient:
                     == 0
                 )
             except NotChecked:
-                return False  # the command has refused such a program with the reason, unless it was changed since
+                # the command already rejects such a program with a reason, so it must have changed since
+                return False
         return all(self._connects(address, port) for address, port in self._targets)
 
     def _connects(self, address: str, port: int) -> bool:
@@ -144,31 +149,33 @@ class ProbingClient:
 
 
 LOOK_SECONDS = 0.5
-SETTLED_SECONDS = 2.0  # for which the client must have had answers before the way back
-SILENT_SECONDS = 30.0  # for which the service may run without an answer to the client
-HOME_SECONDS = 86_400  # for which the service prefers its home afterwards: a machine may boot late
+SETTLED_SECONDS = 2.0  # how long to wait, once the client gets answers, before moving back
+SILENT_SECONDS = 30.0  # how long the service may run without answering the client
+HOME_SECONDS = 86_400  # how long the service prefers its home afterwards, because a machine may boot late
 BY_HAND = "stopped by hand"
-DOWN = -2  # predicted milliseconds of a service that stays down
+DOWN = -2  # the predicted outage of a service that stays down
 
 
 class StoppedError(Exception):
-    """The drill was stopped by a person, or by the time limit. `args`: why."""
+    """The drill was stopped by the user or by the time limit. `args` holds the reason."""
 
 
 class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """What a drill is going to do. `limit_s`: after it the service goes home by itself. Predictions in milliseconds, -1: unknown."""
+    """The plan for a drill."""
 
     service: DrilledService
     home: str
     target: str
-    is_hard: bool
-    limit_s: int
-    there_ms: int = -1
-    back_ms: int = -1
+    is_hard: bool  # cut the power of `home` instead of moving the service
+    limit_s: int  # after this time, the service returns home automatically
+    there_ms: int = -1  # the predicted outage of the failover; -1: unknown
+    back_ms: int = -1  # the predicted outage of the return; -1: unknown
 
 
 class Trial:
-    """One drill, which moves a service to another node and back. `say`: a line for people about each step."""
+    """One drill, which moves a service to another node and back. `report` is called with a line for the user at each
+    step.
+    """
 
     def __init__(
         self, plan: DrillPlan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]
@@ -177,12 +184,15 @@ class Trial:
         self._backend = backend
         self._client = client
         self._say = say
-        self._at = ""  # the node that has taken over
-        self._mark = ""  # an attribute of the home until its power is cut
+        self._at = ""  # the node that has taken over the service
+        self._mark = ""  # the name of a node attribute that is set on the home node until its power is cut
 
     def run(self, drill: Drill) -> Drill:
-        """Carry the drill out, and return its record. Whatever happens, the service is on its way home at the end. Raises CommandFailed if
-        nothing was begun."""
+        """Execute the drill and return its record.
+
+        Whatever happens, the service is home or returning there at the end. Raises CommandFailed if nothing was
+        started.
+        """
         plan = self._plan
         steps: list[DrillStep] = []
         self._mark = f"{RULES}{drill.id}" if plan.is_hard else ""
@@ -191,7 +201,7 @@ class Trial:
             outcome = self._carried_out(self._there, steps)
             if outcome == "done":
                 outcome = self._settled()
-        except KeyboardInterrupt:  # the way may be committed all the same
+        except KeyboardInterrupt:  # the constraint may have been committed anyway
             outcome = BY_HAND
         if outcome != "done":
             self._say(f"Stopped: {outcome}. {plan.service.id} goes back to {plan.home}")
@@ -201,7 +211,7 @@ class Trial:
         return msgspec.structs.replace(drill, steps=tuple(steps), outcome=returned if outcome == "done" else outcome)
 
     def _prospect(self) -> str:
-        """What happens without this program."""
+        """Return a message about what the cluster will do after this program exits."""
         name, home = self._plan.service.id, self._plan.home
         try:
             is_on_way = self._backend.cib().find_id(PREFERENCE + name) is not None
@@ -212,7 +222,9 @@ class Trial:
         return f"The way back was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
 
     def _carried_out(self, go: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
-        """Make one move, and add it to `steps`. Returns "done", or why not. A way back from home is no step."""
+        """Make one move and append it to `steps`, unless the service never left home. Return "done", or the reason for
+        the failure.
+        """
         try:
             step = go()
             if step.origin != step.target:
@@ -224,7 +236,7 @@ class Trial:
         return "done"
 
     def _begin(self) -> None:
-        """The way home is committed before anything moves. Of two drills at once the second is refused."""
+        """Commit the constraint, including the return, before anything moves. A second concurrent drill is refused."""
         plan, now = self._plan, int(time.time())
         if self._mark:
             self._backend.set_attribute(self._mark, plan.service.id, node=plan.home)
@@ -235,13 +247,16 @@ class Trial:
             raise
 
     def _unmark(self) -> None:
-        """Remove the mark from the home node where the power was not cut. A mark that is left means nothing without its rule, and ends with
-        the next boot."""
+        """Remove the marker attribute from the home node if its power was not cut.
+
+        A leftover marker has no effect without its rule, and disappears at the next boot.
+        """
         if self._mark and not self._at:
             with suppress(CommandFailed):
                 self._backend.set_attribute(self._mark, None, node=self._plan.home)
 
     def _way(self, target: str | None, turn: int) -> bytes:
+        """Return the XML of the constraint that prefers `target` until the time `turn`, and the home node after that."""
         plan = self._plan
         return detour(
             plan.service.id,
@@ -270,8 +285,9 @@ class Trial:
         return self._measured("take-over", plan.home, place, plan.there_ms, began)
 
     def _settled(self) -> str:
-        """Check that the service is served after the move. Returns "done" when the client has answers again; else the drill has found out
-        why a takeover is not enough."""
+        """Check that the service answers after the move. Return "done" if it does, or else a message that failover
+        alone is not enough.
+        """
         if self._client is not None:
             if not self._client.is_served():
                 return f"{self._plan.service.id} runs on {self._at}, and a client gets no answer there"
@@ -297,7 +313,7 @@ class Trial:
     def _measured(self, what: str, origin: str, target: str, predicted_ms: int, began: float) -> DrillStep:
         took_ms = int((_now() - began) * 1000)
         if self._client is not None:
-            arrived = _now()  # a question may be open since before: its answer ends the outage
+            arrived = _now()  # a probe may still be in flight; its answer ends the outage
             while not self._client.is_served(since=arrived) and _now() < arrived + SILENT_SECONDS:
                 time.sleep(LOOK_SECONDS / 5)
         measured_ms = self._client.longest_ms() if self._client is not None else -1
@@ -315,8 +331,11 @@ class Trial:
         return place_of(cib, int(time.time()), self._plan.service)
 
     def _wait(self, is_right: Callable[[str | None], bool], late: str, before: Cib | None = None) -> str:
-        """Wait until the service runs in the right place, and return that node. Raises StoppedError after the limit, or when it is home
-        again without having been anywhere since `before`."""
+        """Wait until the service runs on a node that satisfies `is_expected`, and return that node.
+
+        Raises StoppedError after the time limit, or if the service is home again without having run anywhere else since
+        the CIB `before`.
+        """
         plan = self._plan
         until, has_left = _now() + plan.limit_s, False
         while True:

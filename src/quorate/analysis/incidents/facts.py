@@ -1,6 +1,7 @@
-"""The facts of a recording, as its node has heard them: from the log's entries, and from the views and links that its engine told of.
+"""Extracts the facts about incidents from one node's recording of its manager's inputs.
 
-Every member hears all entries of the log, so the recording of any node that was there tells of all of them.
+The facts come from the entries of the replicated log, and from the engine's reports of views (memberships) and links.
+Every member receives all log entries, so the recording of any node that was present covers all nodes.
 """
 
 from __future__ import annotations
@@ -35,35 +36,38 @@ from quorate.tools.history.incidents.entries import EntryKind as EntryKind
 from quorate.tools.history.incidents.entries import Fact as Fact
 from quorate.tools.history.incidents.entries import configured, facts_of, plain
 
-STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from a stranger
-SOON_NS = 5 * SECOND  # a link that falls silent so shortly before its node is lost says when
+STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
+SOON_NS = 5 * SECOND  # if a link fails this shortly before its node is lost, that dates the loss
 
 
 class FactReader:
-    """Reads the facts of incidents from the recordings of one node, in their order."""
+    """Extracts the facts about incidents from the segments of one node's recording, in order."""
 
     def __init__(self) -> None:
         self._names: dict[int, str] = {}
         self._members: tuple[int, ...] = ()
         self._leaving: set[str] = set()
-        self._boots: dict[str, str] = {}  # of the nodes, by their names
-        self._returned: dict[str, int] = {}  # nodes that are back, and since when they had been lost
+        self._boots: dict[str, str] = {}  # boot ids by node name
+        self._returned: dict[str, int] = {}  # nodes that have rejoined the view, and when
         self._lost_at: dict[str, int] = {}
-        self._silent: dict[
-            int, tuple[int, bool]
-        ] = {}  # when a peer was not heard any more, and whether its machine had answered
+        # For each peer: when it fell silent, and whether its machine still answered.
+        self._silent: dict[int, tuple[int, bool]] = {}
         self._token_ns = 0
         self._own = ""
         self._heard_at = 0
         self._cib: Cib | None = None
         self._courier = Envelopes()
         self._mtu = MtuHistory()
-        self._fenced: dict[tuple[str, str], str] = {}  # boots that a device has declared to be over -> the fencing
-        self._refuted: set[str] = set()  # those fencings whose node came back from the same boot; membership only
-        self.begins_whole = True  # what was to run ran when the first file begins
+        # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
+        self._fenced: dict[tuple[str, str], str] = {}
+        # fencings whose node came back without a reboot; used only for membership tests
+        self._refuted: set[str] = set()
+        self.begins_whole = True  # everything that should run was running at the start of the first segment
 
     def of_all(self, films: Iterable[Film]) -> list[Fact]:
-        """The facts of all files, with what is known in the end: a fencing after which the node ran on has the reason `RAN_ON`."""
+        """Return the facts of all segments, corrected in hindsight: a fencing after which the node kept running gets
+        the reason `RAN_ON`.
+        """
         found = [fact for film in films for fact in self.facts(film)]
         return [
             replace(fact, why=RAN_ON) if fact.kind is EntryKind.FENCED and fact.key in self._refuted else fact
@@ -74,7 +78,7 @@ class FactReader:
         self._own = film.opening.node
         try:
             manager = restore(film.opening.checkpoint)
-        except CheckpointError:  # of another release; the nodes say who they are when they meet
+        except CheckpointError:  # from another release; the nodes identify themselves when they meet
             manager = None
         if manager is not None:
             yield from self._begin(manager, film.opening.wall_ns)
@@ -88,9 +92,8 @@ class FactReader:
                     yield from self._heard(at, event.event)
                 elif isinstance(event, ev.Started):
                     yield from self._started(at, event.boot_id)
-            if moment.kind != moments.kind_of(
-                ev.WallClock
-            ):  # it belongs to the next event, which may be the start after a boot
+            # A wall-clock event belongs to the next event, which may be the start after a boot.
+            if moment.kind != moments.kind_of(ev.WallClock):
                 self._heard_at = at
 
     def _begin(self, manager: Manager, at: int) -> Iterator[Fact]:
@@ -112,7 +115,7 @@ class FactReader:
         return Fact(at=at, kind=EntryKind.CONFIGURED, configured=known)
 
     def _started(self, at: int, boot_id: str) -> Iterator[Fact]:
-        """The manager of this node. After a boot nothing is known of what was before."""
+        """Handle a start of this node's manager. After a reboot, nothing is known about what happened in between."""
         known = self._boots.get(self._own)
         if known is not None and known != boot_id:
             self._cib = None
@@ -208,7 +211,7 @@ class FactReader:
             )
 
     def _snapshot(self, at: int, message: entries.Snapshot) -> Iterator[Fact]:
-        """What runs when this node joins."""
+        """Yield the configuration and the running resources at the time when this node joins."""
         try:
             data = zlib.decompressobj().decompress(message.state, STATE_BYTES_MAX)
             state = ReplicatedState.decode(data, message.position)
@@ -217,18 +220,21 @@ class FactReader:
         yield self._configured(state.cib, at, with_places=True)
 
     def _changed(self, at: int, message: entries.Change) -> Iterator[Fact]:
-        """Apply a change to the CIB, and give the new configuration as a fact. This comes before the change itself is told, so that a stop
-        that it asks for interrupts nothing that is to run."""
+        """Apply a change to the CIB, and yield the new configuration as a fact.
+
+        This fact precedes that of the change itself, so that a stop that the change requests does not count as an
+        outage.
+        """
         if self._cib is None:
             return
         if message.kind == "patch" and (source := _source(message.xml)) is not None:
-            self._cib.version = source  # the status, which is not followed here, has its part in the version
+            self._cib.version = source  # the version also depends on the status, which is not tracked here
         if not carry_out(self._cib, message):
             yield self._configured(self._cib, at, with_places=False)
 
 
 def _source(patch: bytes | None) -> CibVersion | None:
-    """The version of the CIB for which a patch set is made."""
+    """Return the CIB version that a patch set applies to, or None."""
     try:
         source = parse_fragment(patch or b"").find("version/source")
         return (

@@ -1,4 +1,4 @@
-"""The paths with a small MTU that a recording knows of, so that an incident can name them when a node is lost."""
+"""Tracks the network paths with a small MTU in a recording, so that an incident can name them when a node is lost."""
 
 from __future__ import annotations
 
@@ -7,11 +7,14 @@ from quorate.model.state import link_faults
 from quorate.model.state.link_faults import KnownLinkFault
 from quorate.model.words import in_words, problem_and_remedy
 
-_DIAGNOSIS_LIFE_NS = 5 * group.DIAGNOSIS_GAP_NS // 2  # the engine repeats a diagnosis as long as it holds
+_DIAGNOSIS_LIFE_NS = 5 * group.DIAGNOSIS_GAP_NS // 2  # the engine repeats a diagnosis as long as it applies
 
 
 class MtuHistory:
-    """Follows what the nodes have published, and the recording node's own diagnoses: a broken path may not carry the attribute."""
+    """Tracks the link faults that the nodes have published, and the recording node's own diagnoses.
+
+    The latter are needed because a broken path may not deliver the attribute.
+    """
 
     def __init__(self) -> None:
         self._published: dict[str, tuple[KnownLinkFault, ...]] = {}
@@ -31,8 +34,10 @@ class MtuHistory:
             self._diagnosed.pop((diagnosis.fields.get("ended", ""), link, peer), None)
 
     def on_node_lost(self, at: int, node: str, own: str) -> str:
-        """Forget what a lost node has published, and describe the faults of the paths from and to it; "" if there are none. `own` is the
-        recording node."""
+        """Forget what a lost node has published, and describe the faults of the paths from and to it.
+
+        Return "" if there are none. `local_node` is the recording node.
+        """
         recent = tuple(fault for seen_at, fault in self._diagnosed.values() if at - seen_at <= _DIAGNOSIS_LIFE_NS)
         faults = {**self._published, own: (*self._published.get(own, ()), *recent)}
         self._published.pop(node, None)

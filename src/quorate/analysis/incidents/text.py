@@ -1,4 +1,8 @@
-"""An incident in words: whether it is over, a line for each step with its time, what was not served, and the whole chain in short."""
+"""Formats an incident for `quorate explain --incident`.
+
+The output says whether the incident is over, and has a timeline with one line per step, the outages, and a one-line
+summary of the chain of events.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,8 @@ from quorate.tools.history.incidents.serving import Interruption
 
 SAID_LINES = 8
 COMMAND_CHARACTERS = 100
-REPEATS_MAX = 3  # more attempts of the same are told once, with their number
-EXACT_NS = 200 * MILLISECOND  # two ends of an interruption that are so near are one
+REPEATS_MAX = 3  # more repeats of an attempt are collapsed, with their count
+EXACT_NS = 200 * MILLISECOND  # two estimates of an outage that differ by no more than this are shown as one
 _ENDED = {
     "start": "started",
     "stop": "stopped",
@@ -40,14 +44,14 @@ _COMES = frozenset({"start", "promote", "migrate_from"})
 
 
 def lines(incident: Incident, teller: str) -> Iterator[str]:
-    """The account of an incident, line by line. `teller`: the node that has recorded it, whose clock counts."""
+    """Yield the lines of the account of an incident. Times are by the clock of `recording_node`."""
     begins = incident.begins
     yield f"Incident of {day(begins)}, {_state(incident)}, as {teller} has recorded it"
     yield ""
     timeline = incident.timeline
     if begins < timeline[0].at and incident.cause is IncidentCause.NODE:
         yield _line(begins, begins, f"{incident.first.node} was heard for the last time")
-    aimed: set[str] = set()  # nodes that are to be fenced; membership only
+    aimed: set[str] = set()  # nodes that are to be fenced; used only for membership tests
     last = ""
     for fact, count in _without_repeats(timeline):
         if fact.kind is EntryKind.FENCING:
@@ -80,6 +84,7 @@ def _seconds(ns: int) -> str:
 
 
 def _names(names: Sequence[str]) -> str:
+    """Return the names followed by "is" or "are"."""
     return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
 
 
@@ -107,7 +112,11 @@ def _reasons(incident: Incident) -> Iterator[str]:
 
 
 def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
-    """The facts without repeats: of many attempts of the same only the first and the last one, which has their number."""
+    """Yield (fact, count) with repeats collapsed.
+
+    Of many identical attempts, only the first and the last are kept. The last has their number as its count, and all
+    other facts have 0.
+    """
     total = Counter(map(_attempt, facts))
     seen: Counter[tuple[EntryKind, str, str, str]] = Counter()
     for fact in facts:
@@ -120,7 +129,9 @@ def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
 
 
 def _as_waited(fact: Fact, incident: Incident) -> Fact:
-    """A fencing without its delay, if the node was fenced before that was over: a wait that did not take place explains nothing."""
+    """Return a fencing fact without its delay if the node was fenced before the delay ended, because that wait explains
+    nothing.
+    """
     if fact.kind is not EntryKind.FENCING:
         return fact
     fenced = (each.at for each in incident.facts if each.kind is EntryKind.FENCED and each.node == fact.node)
@@ -132,7 +143,10 @@ def _attempt(fact: Fact) -> tuple[EntryKind, str, str, str]:
 
 
 def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
-    """One fact in words. Empty: it goes without saying. `is_aimed`: the node is to be fenced, so that it falls silent."""
+    """Return the timeline text for a fact, or "" if it is not worth showing.
+
+    `is_fence_target` means that the node is to be fenced, so that its silence is expected.
+    """
     match fact.kind:
         case EntryKind.UNHEARD:
             return "" if is_aimed else f"{fact.node} is not heard on {fact.why}"
@@ -199,14 +213,14 @@ def _format_event(fact: Fact, event: ServiceEvent) -> str:
 
 
 def _format_stopper(fact: Fact) -> str:
-    """Say what made a node leave. The entries of earlier releases do not tell."""
+    """Describe what made a node leave. Log entries from earlier releases do not record it."""
     if fact.signal is not None:
         return f" by a signal, {fact.signal.format()}"
     return f" by a person ({fact.by})" if fact.by else ""
 
 
 def _format_actions_under_way(fact: Fact, timeline: Sequence[Fact]) -> str:
-    """Name the actions that a node had not finished when it got a signal or was lost: one of them may have done that."""
+    """Name the actions that were in flight on a node when it got a signal or was lost. One of them may be the cause."""
     if fact.signal is None and fact.kind is not EntryKind.LOST:
         return ""
     begun: dict[tuple[str, str], None] = {}
@@ -239,7 +253,7 @@ def _shortened(command: str) -> str:
 
 
 def _said(fact: Fact) -> list[str]:
-    """The last lines, which tell the most."""
+    """Return the last lines of a failed action's output, which are the most informative."""
     return (
         [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:]
         if fact.kind is EntryKind.FAILED
@@ -256,7 +270,7 @@ def _is_vague(gone: Interruption) -> bool:
 
 
 def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
-    """How long the services were away: each service once, with the sum of its interruptions."""
+    """Yield each service once, with the total length of its outages."""
     for service in dict.fromkeys(map(_service, interruptions)):
         of_it = [each for each in interruptions if _service(each) == service]
         ended = [(each.until - each.noticed, each.until - each.since) for each in of_it if each.until is not None]
@@ -272,9 +286,9 @@ def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
 
 
 def _short(incident: Incident) -> Iterator[str]:
-    """The chain of causes in short, each link of the chain once."""
+    """Yield the chain of causes in brief, without duplicates, and then where the services ended up."""
     told: dict[str, None] = {}
-    aimed: set[str] = set()  # whose loss follows from this
+    aimed: set[str] = set()  # their loss is a result of the fencing
     timeline = incident.timeline
     for fact in timeline:
         if fact.kind is EntryKind.FENCING:
@@ -331,7 +345,10 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
 
 
 def _ends_on(incident: Incident) -> dict[str, str]:
-    """Where the services run now that were away, "" for those that are down. If none was away, what was started."""
+    """Return the node on which each interrupted service now runs, or "" if it is down.
+
+    If no service was interrupted, return the locations of the services that were started.
+    """
     found = {each.resource: each.node if each.until is not None else "" for each in incident.interruptions}
     if found:
         return {

@@ -1,1 +1,1 @@
-"""`quorate prove`: every single fault, played in simulated time on a cluster's own settings and configuration."""
+"""`quorate prove`: simulates every single fault in virtual time, using a cluster's own settings and configuration."""

@@ -1,6 +1,8 @@
-"""Agents of any configuration in the simulated cluster: they do what they are configured for, in the time that is known of them.
+"""Simulated resource agents for `quorate prove`. They work with any configuration, and each action takes its known
+duration.
 
-What happens inside an agent is not simulated. `troubles` says which action of which resource on which node does not go well.
+The internals of an agent are not simulated. `injected_faults` determines which action of which resource on which node
+fails or hangs.
 """
 
 from __future__ import annotations
@@ -27,13 +29,14 @@ from .configured import Manner, ProvedService
 from .times import Times
 
 FAILS, HANGS = "fails", "times out"
-IDLE_NS = 20 * MILLISECOND  # an action that finds nothing to do
+IDLE_NS = 20 * MILLISECOND  # an action that has nothing to do
+# Agents whose demote succeeds even if the database has died. Those of mysql and redis fail.
 DEMOTES_DEAD = (
     "pgsql",
     "pgsqlms",
     "galera",
-)  # their demote is content with a database that has ended; that of mysql or redis is not
-CLEARS_NS = SECOND  # a stop after a service that has ended by itself, at most: it has nothing to wait for
+)
+CLEARS_NS = SECOND  # the longest stop of a service that has already died; it has nothing to wait for
 _PLAIN, _PROMOTABLE = AgentKind(), AgentKind(is_promotable=True)
 _ALL = AgentKind(is_promotable=True, migrates=True).metadata("agent")
 _CONTROLLER = b"""<resource-agent name="controller"><parameters><parameter name="ip"><content type="string"/></parameter></parameters>
@@ -42,17 +45,18 @@ _CONTROLLER = b"""<resource-agent name="controller"><parameters><parameter name=
 
 
 class ConfiguredAgents(SimulatedAgents):
+    """Simulated agents for the services of a user's configuration."""
+
     def __init__(self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: Times) -> None:
         super().__init__(between)
         self._services = services
         self._times = times
-        self.lacks: Callable[[str, ProvedService], bool] = lambda node, service: (
-            False
-        )  # whether what it needs does not answer there
-        self.troubles: dict[tuple[str, str, str], str] = {}  # node, primitive, operation -> FAILS, HANGS
-        self.dead: set[tuple[str, str]] = (
-            set()
-        )  # node, primitive: it ended by itself, and its stop has to clear away; membership only
+        # Returns whether a host that the service needs is unreachable from the node.
+        self.lacks: Callable[[str, ProvedService], bool] = lambda node, service: False
+        self.troubles: dict[tuple[str, str, str], str] = {}  # (node, primitive, operation) -> FAILS or HANGS
+        # The (node, primitive) of each service that died and still needs a stop to clean up. Used only for membership
+        # tests.
+        self.dead: set[tuple[str, str]] = set()
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         service = self._services.get(plain(resource))
@@ -96,7 +100,7 @@ class ConfiguredAgents(SimulatedAgents):
         return service.agent if service is not None else ""
 
     def _trouble_outside(self, node: str, resource: str, operation: str, life: RunningService | None) -> str:
-        """How an action fails because a machine outside does not answer.
+        """Return HANGS if the action hangs because an external host does not answer, or else "".
 
         Without its server, a file system can be neither monitored nor unmounted.
         """

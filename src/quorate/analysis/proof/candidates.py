@@ -1,8 +1,9 @@
-"""What may help against a fault that ends badly: the likeliest first, each as the lines that an administrator would type or write.
+"""Candidate remedies for a fault that ends badly in `quorate prove`. The most likely come first, each as lines that an
+administrator would type.
 
-Nothing here is known to help; who plays it finds out. The simulated cluster does not know what a service needs from another one, or that a
-machine has two power supplies. So nothing is proposed that lets a service run without its data, or fences a node with one device where two
-are named.
+A candidate is only a guess. `remedies` simulates it to find out whether it helps. The simulation does not know what one
+service needs from another, or that a machine has two power supplies. So no candidate may let a service run without its
+data, or fence a node with one device where two are configured.
 """
 
 from __future__ import annotations
@@ -33,39 +34,36 @@ from .proof import Proof
 from .shifted_status import failures
 from .verdicts import Verdict, Word
 
-FENCING_MS = 30_000  # what a device may need, with some patience
+FENCING_MS = 30_000  # a generous estimate of how long a fence device may need
 LONG_MONITOR_MS = 60_000
 _TIMEOUTS = ("pcmk_reboot_timeout", "pcmk_off_timeout")
 _SHORTAGE = lazy_pattern(r"(?<![^:, ])([^:, ]++): (\d+) needed, (-?\d+) left")
 _MOVES = ("cli-prefer-", "cli-ban-")
 SHELL, OWN = "crm", "quorate"
-LETTERS = ("external/sbd", "fence_sbd")  # their letters need the daemon sbd, which does not run beside quorate
+# their poison pills need the sbd daemon, which does not run alongside quorate
+LETTERS = ("external/sbd", "fence_sbd")
 DISKS, WATCHDOG = "/dev/disk/by-id/", "/dev/watchdog"
 WATCHDOG_LINE = f'in quorate.toml of each node: [watchdog] device = "{WATCHDOG}"'
-ANOTHER_NETWORK = "203.0.113"  # for documentation: no cluster is there
+ANOTHER_NETWORK = "203.0.113"  # reserved for documentation, so no cluster uses it
 
 
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
-    """A change that may help against a fault.
+    """A change that may help against a fault."""
 
-    `lines`: for people. Those for the shell are carried out, or `played` where people have to fill something in; `settings`: quorate.toml
-    after the others. `cleaned`: a resource whose failures are forgotten. `mended`: fence devices that work then.
-    """
-
-    lines: tuple[str, ...]
-    played: tuple[str, ...] = ()
-    settings: Settings | None = None
-    cleaned: str = ""
-    mended: tuple[str, ...] = ()
+    lines: tuple[str, ...]  # shown to the user; the `crm` commands among them are executed in the simulation
+    played: tuple[str, ...] = ()  # the commands to execute instead, if `lines` has placeholders
+    settings: Settings | None = None  # the contents of quorate.toml after the other lines are applied
+    cleaned: str = ""  # a resource whose failures are cleared
+    mended: tuple[str, ...] = ()  # fence devices that work afterwards
 
 
 def is_harmless(candidate: Candidate) -> bool:
-    """Whether all its commands can be typed as they stand."""
+    """Return whether all of the candidate's commands can safely be typed as they are."""
     return can_be_typed(*(line for line in candidate.lines if line.partition(" ")[0] in (SHELL, OWN)))
 
 
 def command_of(line: str) -> str:
-    """What the shell is told; "" for another line."""
+    """Return the arguments of a `crm` command line, or "" for any other line."""
     program, _, command = line.partition(" ")
     return command if program == SHELL else ""
 
@@ -75,6 +73,7 @@ def crm(*commands: str) -> Candidate:
 
 
 def against(each: Verdict, inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
+    """Yield the candidates that may help against a verdict, the most likely first."""
     cib, settings = inputs.cib, inputs.settings
     if each.word is Word.ALL_DOWN and len(settings.nodes) > 2:
         yield from _permissions(each, cib)
@@ -121,8 +120,11 @@ def against(each: Verdict, inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
 
 
 def _race(cib: Cib) -> Iterator[Candidate]:
-    """Two nodes that switch each other off: one must be later, by more than a device needs. A delay of a device's own counts instead of
-    the cluster's."""
+    """Yield fencing delays for two nodes that fence each other.
+
+    One must be later than the other by more than a device needs. A device's own delay overrides the cluster's, so it is
+    removed.
+    """
     delayed = [
         f"resource param {device.id} delete {name}"
         for device in read_devices(cib)
@@ -154,7 +156,9 @@ def _fencing(each: Verdict, cib: Cib, settings: Settings) -> Iterator[Candidate]
 
 
 def watchdog_candidate(inputs: Inputs) -> Candidate | None:
-    """Return the change that gives the nodes watchdogs, or None if they have them or would promise nothing with them."""
+    """Return the candidate that gives the nodes watchdogs, or None if they have them or could not promise to self-fence
+    with them.
+    """
     settings = inputs.settings
     changed = msgspec.structs.replace(settings, watchdog=msgspec.structs.replace(settings.watchdog, device=WATCHDOG))
     promises = msgspec.structs.replace(inputs, settings=changed).promises
@@ -164,7 +168,7 @@ def watchdog_candidate(inputs: Inputs) -> Candidate | None:
 
 
 def _own_machines(devices: tuple[Device, ...], names: tuple[str, ...]) -> Iterator[Candidate]:
-    """Each device that belongs to one machine, for that machine only."""
+    """Restrict each fence device that controls a single machine to that machine."""
     single = machines(devices, names)
     wrong = [
         device
@@ -188,7 +192,7 @@ def _own_machines(devices: tuple[Device, ...], names: tuple[str, ...]) -> Iterat
 
 
 def _over_disk(devices: tuple[Device, ...], settings: Settings, enable: tuple[str, ...]) -> Iterator[Candidate]:
-    """Where somebody has a disk for sbd: the same disk, with letters that are read."""
+    """If the cluster has an SBD disk, propose using it as a quorum disk, whose poison pills quorate does read."""
     if not any(device.agent in LETTERS for device in devices) or any(
         arbiter.kind == "disk" for arbiter in settings.arbiters
     ):
@@ -206,7 +210,7 @@ def _over_disk(devices: tuple[Device, ...], settings: Settings, enable: tuple[st
 
 
 def _ways(lost: str, cib: Cib, devices: tuple[Device, ...], settings: Settings) -> Iterator[Candidate]:
-    """The ways to fence a node that nothing can fence yet."""
+    """Yield ways to fence a node that no device can fence yet."""
     for device in devices:
         if lost in device.hosts or not device.hosts:
             for constraint in _bans(cib, device.id):
@@ -231,7 +235,7 @@ def _ways(lost: str, cib: Cib, devices: tuple[Device, ...], settings: Settings) 
 
 
 def _needs_two(cib: Cib) -> bool:
-    """Whether a level has several devices, as for a machine with two power supplies."""
+    """Return whether a fencing level has several devices, as for a machine with two power supplies."""
     return any("," in (level.get("devices") or "") for level in cib.configuration.iter("fencing-level"))
 
 
@@ -245,6 +249,7 @@ def _bans(cib: Cib, resource: str) -> list[Element]:
 
 
 def _permissions(each: Verdict, cib: Cib) -> Iterator[Candidate]:
+    """Yield changes that restore the default `requires` and `no-quorum-policy`."""
     for name in each.services:
         element = cib.find_id(name)
         while element is not None and element.tag in ("primitive", "group", "clone", "master"):
@@ -310,13 +315,14 @@ def _cause(cause: Because, each: Verdict, cib: Cib, settings: Settings) -> Itera
 
 
 def _colocation(element: Element) -> Iterator[Candidate]:
-    """To be apart as a wish in place of a must. What must be together stays so: one may need the other."""
+    """Make a mandatory anti-colocation optional. Positive colocations are kept, because one resource may need the
+    other.
+    """
     name, dependent, primary = element.get("id"), element.get("rsc"), element.get("with-rsc")
     if dependent and primary and (element.get("score") or "").startswith("-"):
         roles = [f":{role}" if (role := element.get(key)) else "" for key in ("rsc-role", "with-rsc-role")]
-        score = (
-            -1 if element.get("rsc-role") in ("Promoted", "Master") else -1000
-        )  # below its own score none is promoted
+        # A penalty that outweighs an instance's own promotion score would prevent its promotion.
+        score = -1 if element.get("rsc-role") in ("Promoted", "Master") else -1000
         yield crm(
             f"configure delete {name}",
             f"configure colocation {name} {score}: {dependent}{roles[0]} {primary}{roles[1]}",
@@ -330,7 +336,7 @@ def _has_place(cib: Cib, resource: str, node: str) -> bool:
 
 
 def _room(cause: Because, cib: Cib) -> Iterator[str]:
-    """Commands that give a node as much capacity as `explain` says is missing: "memory: 4096 needed, 2048 left"."""
+    """Yield commands that add the capacity that `explain` reports as missing, as in "memory: 4096 needed, 2048 left"."""
     nodes = cib.section("nodes")
     has = {
         pair.get("name"): pair.get("value") or ""
@@ -352,7 +358,7 @@ def _on_fail(cib: Cib, name: str) -> Iterator[Candidate]:
 
 
 def _quorum(settings: Settings) -> Iterator[Candidate]:
-    """Changes of quorate.toml."""
+    """Yield changes to the quorum settings and to the network location of arbiters."""
     votes = sum(arbiter.weight for arbiter in settings.arbiters)
     if len(settings.nodes) == 2 and not votes and not settings.quorum.two_node:
         quorum = msgspec.structs.replace(settings.quorum, two_node=True, wait_for_all=True)
@@ -366,7 +372,7 @@ def _quorum(settings: Settings) -> Iterator[Candidate]:
 
 
 def _links(settings: Settings) -> Iterator[Candidate]:
-    """A second path over another switch."""
+    """Propose a second heartbeat link through another switch."""
     links = [link for link in settings.links if not isinstance(link, SerialLink)]
     if not links:
         return
@@ -398,7 +404,7 @@ def _elsewhere(arbiter: Arbiter) -> Arbiter:
 
 
 def _timeouts(inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
-    """Operations that need longer than they may."""
+    """Yield longer timeouts for operations that take longer than their timeout."""
     for late in proof.late:
         wanted = f"{-(-late.needs_ms * 3 // 2000)}s"
         operation = inputs.cib.find_id(late.resource)
@@ -408,7 +414,7 @@ def _timeouts(inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
 
 
 def _monitor(name: str, cib: Cib, proof: Proof) -> Iterator[Candidate]:
-    """One that looks, for each service that has none; or one that looks more often."""
+    """Add a monitor to each service that has none, or shorten a long monitor interval."""
     if not proof.monitors.get(name):
         yield crm(*(_new_monitor(each, cib, proof) for each in proof.services if not proof.monitors.get(each)))
     elif proof.monitors[name] >= LONG_MONITOR_MS and len(_monitors(cib, name)) == 1:
@@ -427,7 +433,7 @@ def _new_monitor(name: str, cib: Cib, proof: Proof) -> str:
 
 
 def _clones(cib: Cib) -> Iterator[Candidate]:
-    """A clone that waits for the instances of another one on all nodes."""
+    """Enable `interleave`, without which a clone waits for another clone's instances on all nodes."""
     resources = cib.section("resources")
     for clone in resources.iter("clone", "master") if resources is not None else ():
         if meta(cib, clone, "interleave") != "true":

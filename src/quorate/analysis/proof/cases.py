@@ -1,7 +1,9 @@
-"""The cases of a proof: each single fault of nodes, networks, fence devices, arbiters and services, and the usual double faults.
+"""The fault cases of `quorate prove`: each single fault of nodes, networks, fence devices, arbiters and services, and
+common double faults.
 
-In a double fault a node is lost, and what should fence it, or decide, fails too. The faults come from `simulation/faults`. Those of the
-user's own networks, devices and hosts are methods of `ProvedCluster`.
+In a double fault, a node is lost, and so is the device that should fence it or the arbiter that should decide. The
+faults come from `simulation/faults`. Faults of the user's own networks, devices and hosts are methods of
+`ProvedCluster`.
 """
 
 from __future__ import annotations
@@ -38,32 +40,28 @@ from .agents import FAILS, HANGS
 from .places import ELSEWHERE, NetworkPlace
 from .proved_cluster import ProvedCluster
 
-Begin = Callable[[ProvedCluster], None]
+Begin = Callable[[ProvedCluster], None]  # injects a fault into the cluster
 RACES, ONE_WAY = 8, 4
-MANY = 15  # services: the end of each is played once
+MANY = 15  # with more services than this, the death of each is simulated only once
 SLOW_NS = (SECOND, 4 * SECOND)  # for each write
 HOUR_S = 3_600
-PAUSE_NS = 30 * SECOND  # at most, between the two faults of a pair
-PAIRS_MAX = 5  # more one-way cuts and pairs of nodes than for so many nodes say nothing new
+PAUSE_NS = 30 * SECOND  # the longest pause between the two faults of a pair
+PAIRS_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
 
 
 class Case(msgspec.Struct, frozen=True, kw_only=True):
-    """One row of a proof. `begin` makes its fault happen, at once or soon after (`Watch.began`).
+    """One fault to simulate, which becomes one row of the result."""
 
-    `hits`: the nodes that the fault itself takes. `hides`: a node that nobody reaches. `service`: the service that fails. `count`: how
-    many independent faults there are. `seeds`: how often it is played; more often where two sides race.
-    """
-
-    said: Sentence
-    begin: Begin
+    said: Sentence  # the localized description
+    begin: Begin  # injects the fault, at once or soon after (`ServiceWatch.began`)
     id: str = ""
-    key: str = ""  # the same where the configuration is another one; "": the text
+    key: str = ""  # identifies the same case under another configuration; "": use the text
     kind: str
-    hits: tuple[str, ...] = ()
-    hides: str = ""
-    service: str = ""
-    count: int = 1
-    seeds: int = 2
+    hits: tuple[str, ...] = ()  # the nodes that the fault itself takes down
+    hides: str = ""  # a node that becomes unreachable
+    service: str = ""  # the service that fails
+    count: int = 1  # the number of independent faults
+    seeds: int = 2  # how often it is simulated; more often if two partitions race
 
     @property
     def text(self) -> str:
@@ -71,7 +69,7 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def cases(cluster: ProvedCluster) -> tuple[Case, ...]:
-    """All cases for the cluster as it stands. Who serves what decides what can be lost."""
+    """Return all cases for the cluster in its current state. What can fail depends on where the services run."""
     found = [
         *_of_nodes(cluster),
         *_of_remotes(cluster),
@@ -87,8 +85,10 @@ def cases(cluster: ProvedCluster) -> tuple[Case, ...]:
 
 
 def pairs(found: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...]:
-    """Ordered pairs of single faults, without those of services: the second comes while the cluster may still work on the first. Some node
-    is left."""
+    """Return the ordered pairs of single faults, except service faults, that leave at least one node.
+
+    The second fault occurs while the cluster may still be handling the first.
+    """
     single = [fault for fault in found if fault.count == 1 and not fault.service and fault.kind != "planned"]
     return tuple(
         Case(
@@ -120,6 +120,8 @@ def _injected(fault: Fault) -> Begin:
 
 
 def _at_once(act: Begin) -> Begin:
+    """Return an injector that marks the start of the fault and runs `action` at once."""
+
     def begin(cluster: ProvedCluster) -> None:
         cluster.watch.begin()
         act(cluster)
@@ -155,7 +157,7 @@ def _of_nodes(cluster: ProvedCluster) -> Iterator[Case]:
 
 
 def _power_cut(name: str) -> PowerCut:
-    """A loss of power after which nobody switches the machine on again."""
+    """Return a power loss after which the machine is not switched on again."""
     return PowerCut(node=name, is_cord_out=True)
 
 
@@ -179,7 +181,9 @@ def _standby(name: str) -> Begin:
 
 
 def _of_remotes(cluster: ProvedCluster) -> Iterator[Case]:
-    """A guest loses its power with its service, so that this is no fault of its own."""
+    """Yield the cases of remote and guest nodes. A guest loses power when its service dies, so that is no separate
+    case.
+    """
     for name in cluster.remotes:
         if name not in cluster.guest_names:
             yield Case(
@@ -256,7 +260,7 @@ def _silence(host: str) -> Begin:
 
 
 def _named(place: NetworkPlace) -> Sentence:
-    """The name of a network as people know it, with what else is lost with it."""
+    """Return a description of a network for the user, including what else is lost with it."""
     others = tuple(_others(place))
     if not place.links:
         return say("proving.network-of", names=others)
@@ -364,7 +368,7 @@ _TROUBLES = (
 
 
 def _of_services(cluster: ProvedCluster) -> Iterator[Case]:
-    """The cases of each service, on the node where it serves. A service that does not run cannot fail."""
+    """Yield the cases of each service, on the node where it runs. A service that does not run cannot fail."""
     for name, service in cluster.services.items():
         where = cluster.watch.where(name)
         if not where:
@@ -394,7 +398,12 @@ def _of_services(cluster: ProvedCluster) -> Iterator[Case]:
 
 
 def _ends(node: str, service: str, operation: str = "", how: str = "", lost: str = "") -> Begin:
-    """Right after a monitor has found it well: nobody notices for as long as can be."""
+    """Return an injector that kills a service right after a successful monitor, so that it goes unnoticed for as long
+    as possible.
+
+    If `operation` is given, that action then fails or hangs as `fault` says. If `lost` is given, that node loses power
+    first.
+    """
 
     def begin(cluster: ProvedCluster) -> None:
         if lost:
@@ -412,11 +421,13 @@ def _ends(node: str, service: str, operation: str = "", how: str = "", lost: str
 
 
 class _AfterMonitor(Observer):
+    """Kills a service right after its next successful recurring monitor."""
+
     def __init__(self, cluster: ProvedCluster, node: str, service: str) -> None:
         self._cluster, self._node, self._service = cluster, node, service
         self._is_over = False
         longest_ns = 2 * cluster.services[service].monitor_ms * MILLISECOND + 60 * SECOND
-        cluster.world.after(longest_ns, self._strike)  # it never looks
+        cluster.world.after(longest_ns, self._strike)  # in case the monitor never runs
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         is_it = node == self._node and plain(effect.resource) == self._service and effect.operation == "monitor"

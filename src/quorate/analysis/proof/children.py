@@ -1,4 +1,8 @@
-"""Work in copies of this process: a cluster that has formed is there at once, and what is done to it leaves the original as it is."""
+"""Runs work in forked child processes.
+
+Each child starts with a copy of the simulated cluster that has already formed, and its changes do not affect the
+parent.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ _CHUNK = 1 << 16
 
 
 class WorkFailed(Exception):
-    """A copy ended without an answer."""
+    """A child process exited without a result."""
 
 
 class _Child(msgspec.Struct):
@@ -26,10 +30,12 @@ class _Child(msgspec.Struct):
 
 
 def carried_out(works: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
-    """(place in `works`, answer) of each as it ends, `jobs` at a time. Raises WorkFailed."""
+    """Run each work item in a child process, `jobs` at a time. Yield (index in `works`, result) as each finishes.
+    Raises WorkFailed.
+    """
     waiting = enumerate(works)
     gc.collect()
-    gc.freeze()  # copies would write to every page that the collector looks at
+    gc.freeze()  # otherwise the children would copy every page that the collector visits
     with selectors.DefaultSelector() as selector:
         running: dict[int, _Child] = {}
         try:
@@ -58,7 +64,7 @@ def _begin(number: int, work: Work, selector: selectors.BaseSelector, running: d
 
 
 def _answer(work: Work, writing: int) -> None:
-    """Does the work in the child process. It never returns into the code of the parent."""
+    """Do the work in the child process and write the result. This never returns to the parent's code."""
     code = 1
     try:
         signal.signal(signal.SIGINT, signal.SIG_DFL)

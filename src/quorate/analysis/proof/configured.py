@@ -1,4 +1,4 @@
-"""What the configuration says of services, fence devices, remote nodes and guests, as far as a proof needs it."""
+"""Extracts from the CIB what `quorate prove` needs to know about services, fence devices, remote nodes and guests."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
 _CLONES = ("clone", "master")
-UNHEARD = frozenset((  # agents without a process, an address or a mount of their own, and those whose processes another daemon starts
+# Agents whose failure raises no event: they have no process, address or mount of their own, or another daemon starts
+# their processes.
+UNHEARD = frozenset((
     "Dummy", "Stateful", "Delay", "ping", "pingd", "SysInfo", "SystemHealth", "HealthCPU", "HealthIOWait", "HealthSMART", "attribute",
     "docker", "VirtualDomain", "LVM", "LVM-activate", "drbd", "mdraid", "Raid1", "makeRAID", "iSCSITarget", "iSCSILogicalUnit", "exportfs",
     "nfsserver", "Route", "MailTo", "symlink",
@@ -38,7 +40,7 @@ class Manner(enum.Enum):
 
 
 class Ping(msgspec.Struct, frozen=True, kw_only=True):
-    """An agent that sets `attribute` of its node to `weight` for each of `hosts` that answers."""
+    """A ping resource. It sets `attribute` of its node to `weight` times the number of `hosts` that answer."""
 
     hosts: tuple[str, ...]
     attribute: str
@@ -46,27 +48,26 @@ class Ping(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
-    """A primitive that is no fence device. `top`: what it is in, or itself. `monitor_ms`: between two looks where it serves; 0: nobody
-    looks. `needs`: machines outside the cluster without which it cannot work."""
+    """A primitive that is not a fence device."""
 
     id: str
-    top: str
+    top: str  # the id of its top-level resource, which may be itself
     agent: str
     manner: Manner
-    monitor_ms: int
+    monitor_ms: int  # the monitor interval of a serving instance; 0: it has no monitor
     promoted_max: int = 1
-    needs: tuple[str, ...] = ()
+    needs: tuple[str, ...] = ()  # external hosts without which it cannot work
     ping: Ping | None = None
-    hears_events: bool = True
+    hears_events: bool = True  # its monitor runs at once on an event (`monitor-on-event`)
 
     @property
     def is_heard(self) -> bool:
-        """Whether its node is told at once when it ends, and need not wait for the next monitor."""
+        """Return whether its node learns of its death at once, without waiting for the next monitor."""
         return self.hears_events and self.agent not in UNHEARD
 
 
 def services(cib: Cib) -> tuple[ProvedService, ...]:
-    """All services, in the order of the configuration."""
+    """Return all services, in configuration order."""
     resources = cib.section("resources")
     return tuple(_services(cib, resources)) if resources is not None else ()
 
@@ -76,9 +77,8 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
         source = template_of(cib, primitive)
         if (primitive.get("class") or source.get("class")) == "stonith":
             continue
-        if (primitive.get("provider"), primitive.get("type")) == CONNECTION[
-            1:
-        ]:  # to a remote node, which is no service
+        # The connection to a remote node is not a service.
+        if (primitive.get("provider"), primitive.get("type")) == CONNECTION[1:]:
             continue
         holders = [primitive, *(each for each in primitive.iterancestors("group", "bundle", *_CLONES))]
         clone = next((each for each in holders if each.tag in _CLONES), None)
@@ -116,13 +116,13 @@ def _promoted_max(cib: Cib, clone: Element | None) -> int:
 
 
 def template_of(cib: Cib, primitive: Element) -> Element:
-    """Where it says what it is: its template, if not itself."""
+    """Return the element that defines the primitive's agent: its template, or else the primitive itself."""
     found = cib.find_id(primitive.get("template") or "")
     return primitive if found is None else found
 
 
 def meta(cib: Cib, element: Element, name: str) -> str | None:
-    """A meta attribute of a resource or of its template."""
+    """Return a meta attribute of a resource or of its template."""
     return _value(cib, element, "meta_attributes", name)
 
 
@@ -136,7 +136,9 @@ def _value(cib: Cib, element: Element, sets: str, name: str) -> str | None:
 
 
 def monitor_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> int:
-    """The shortest interval at which an instance is looked at; one that is promoted has monitors of its own."""
+    """Return the shortest monitor interval of an instance, or 0 if it has no monitor. A promoted instance has its own
+    monitors.
+    """
     found = [
         parse_interval_ms(operation.get("interval"), 0) or 0
         for operation in operations_of(cib, primitive)
@@ -149,7 +151,7 @@ def monitor_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> in
 
 
 def _needs(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]:
-    """Servers of network file systems and network disks."""
+    """Return the servers of a network file system or network disk."""
     if agent == "Filesystem":
         device = parameter(cib, primitive, "device") or ""
         found = _SERVER.match(device)
@@ -159,21 +161,21 @@ def _needs(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]:
 
 
 def timeout_ms(cib: Cib, resource: str, operation: str) -> int:
-    """How long the action may take: as configured for it, else for all."""
+    """Return the timeout of an action: its own, or else the default."""
     primitive = cib.find_id(resource)
     found = operations_of(cib, primitive) if primitive is not None else ()
     return timeout_of(next((each for each in found if each.get("name") == operation), None), default_timeout_ms(cib))
 
 
 def on_fail(cib: Cib, resource: str, operation: str) -> str:
-    """What is to be done when it fails; "": nobody has said."""
+    """Return the `on-fail` of an operation, or "" if it is not set."""
     primitive = cib.find_id(resource)
     found = operations_of(cib, primitive) if primitive is not None else ()
     return next((each.get("on-fail", "") for each in found if each.get("name") == operation), "")
 
 
 def failure_timeout_ms(cib: Cib) -> int:
-    """The longest of all resources."""
+    """Return the longest `failure-timeout` of all resources."""
     pairs = cib.configuration.iter("nvpair")
     return max(
         (parse_interval_ms(pair.get("value"), 0) or 0 for pair in pairs if pair.get("name") == "failure-timeout"),
@@ -193,8 +195,11 @@ def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
 
 
 def machines(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
-    """Device -> the machine whose power it takes, whoever is meant: of each that belongs to one machine, whatever its host list says. Where
-    nothing tells which one that is, it is one that no other device has."""
+    """Map each fence device that controls a single machine to that machine.
+
+    Such a device cuts that machine's power whatever the target is, and whatever its host list says. If nothing
+    identifies the machine, one that no other device controls is assumed.
+    """
     single = [device for device in devices if switches_one(device)]
     found = {device.id: name for device in single if (name := machine_of(device, names))}
     free = [name for name in names if name not in found.values()]
@@ -203,9 +208,9 @@ def machines(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
 
 
 def machine_of(device: Device, names: Sequence[str]) -> str:
-    """The machine that a fence device switches, or "".
+    """Return the machine that a fence device controls, or "".
 
-    People tell it in the host list, by keeping the device from the node that it switches off, or in its name.
+    It is inferred from the host list, from a ban that keeps the device off that node, or from the device's name.
     """
     listed = [name for name in names if name in device.hosts]
     banned = [name for name in names if name in device.banned]
@@ -216,7 +221,7 @@ def machine_of(device: Device, names: Sequence[str]) -> str:
 
 
 def containers(cib: Cib) -> dict[str, str]:
-    """The container of a bundle -> the service inside it."""
+    """Map each container of a bundle to the service inside it."""
     inside = (
         (bundle, each) for bundle in bundles.filled(cib.configuration) for each in bundle.iterchildren("primitive")
     )
@@ -224,7 +229,7 @@ def containers(cib: Cib) -> dict[str, str]:
 
 
 def guests(cib: Cib) -> dict[str, str]:
-    """The service that provides a guest -> the guest's name."""
+    """Map each service that provides a guest node to the guest's name."""
     resources = cib.section("resources")
     found = {
         each.get("id") or "": meta(cib, each, GUEST)

@@ -1,7 +1,7 @@
-"""The inputs of a proof: this cluster's quorate.toml and configuration, or the two files that are given.
+"""Loads the inputs of `quorate prove`: this cluster's quorate.toml and CIB, or the two files that the user names.
 
-Nothing is changed, and no agent is called. Two things cannot be simulated, so they are taken out and told: a maintenance of the whole
-cluster, and bundles without a service that the cluster runs inside.
+Nothing is changed, and no agent is called. Two things cannot be simulated, so they are removed and reported:
+cluster-wide maintenance mode, and bundles that contain no primitive.
 """
 
 from __future__ import annotations
@@ -34,15 +34,16 @@ from . import shifted_status
 from .configured import services, template_of
 from .times import Measured, recorded_times
 
-# Fence devices that fence nobody, though the configuration looks well: there is no such agent, or the device has failed on every node.
-# They are marked, so that the simulated cluster does not rely on them, as it relies on no agent that it cannot run.
+# Broken fence devices: their configuration looks fine, but the agent does not exist, or the device has failed on every
+# node. They are marked so that the simulated cluster does not rely on them, just as it relies on no agent that it
+# cannot run.
 
 
-MARK = "powerless/"  # before the name of an agent, which then is none
+MARK = "powerless/"  # a prefix that turns the name of an agent into one that does not exist
 
 
 class Powerless(msgspec.Struct, frozen=True, kw_only=True):
-    """Devices that fence nobody for one cause, a sentence that says it, and what makes them work."""
+    """Fence devices that cannot fence for a common reason, with a message that gives the reason, and the remedy."""
 
     devices: tuple[str, ...]
     text: str
@@ -50,7 +51,10 @@ class Powerless(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def without_power(cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool) -> tuple[Cib, tuple[Powerless, ...]]:
-    """The configuration with these devices marked. `is_own`: it is the cluster of this machine, whose nodes have the same agents."""
+    """Return the configuration with its broken fence devices marked, and the list of those devices.
+
+    `is_own` means that this machine is a node of the cluster, so that the other nodes have the same agents.
+    """
     absent: dict[str, list[str]] = {}
     failed: list[str] = []
     for device in read_devices(cib):
@@ -81,7 +85,7 @@ def without_power(cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool
 
 
 def with_power(cib: Cib, devices: Collection[str]) -> Cib:
-    """The CIB as if somebody had made these fence devices work."""
+    """Return the CIB as it would be if these fence devices had been repaired."""
     copy = cib.copy()
     for name in devices:
         holder = _holder(copy, name)
@@ -101,14 +105,14 @@ def _absent(agent: str, devices: list[str]) -> Powerless:
 
 
 def _holder(cib: Cib, device: str) -> Element:
-    """Who says which agent it is: the device or its template."""
+    """Return the element that names the device's agent: the device itself or its template."""
     primitive = cib.find_id(device)
     assert primitive is not None
     return primitive if primitive.get("type") else template_of(cib, primitive)
 
 
 def _has_failed(cib: Cib, device: Device) -> bool:
-    """Whether the start of a device has failed wherever it was tried, and no node is left to try."""
+    """Return whether a device has failed to start wherever it was tried, and no node is left to try."""
     if is_starting(cib, device.id):
         return False
     members = [state for state in cib.status.iterchildren("node_state") if state.get("crmd") == "online"]
@@ -135,34 +139,30 @@ MISTAKES_MAX = 5
 
 
 class NothingToProve(Exception):
-    """The proof cannot be made. Each of its `args` is a sentence that says what to do."""
+    """The proof cannot be run. Each of its `args` is a message that says what to do."""
 
 
 class Inputs(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings and the CIB to prove.
-
-    `not_simulated`: what the configuration has and the proof leaves out. `recorded`: how long agents have needed. `powerless`: fence
-    devices that cannot work. `is_maintained`: the cluster is in maintenance, and is played as it is afterwards. `is_own`: this machine is a
-    node of the cluster. `crowded`: nodes that would need more memory than they have, by what the running cluster has measured.
-    """
+    """The settings and the CIB to simulate."""
 
     settings: Settings
     cib: Cib
-    not_simulated: tuple[str, ...] = ()
-    recorded: Measured = {}
-    powerless: tuple[Powerless, ...] = ()
-    is_maintained: bool = False
-    is_own: bool = False
+    not_simulated: tuple[str, ...] = ()  # the parts of the configuration that are left out
+    recorded: Measured = {}  # the measured durations of agent actions
+    powerless: tuple[Powerless, ...] = ()  # fence devices that cannot work
+    is_maintained: bool = False  # the cluster is in maintenance mode, and is simulated as it will be afterwards
+    is_own: bool = False  # this machine is a node of the cluster
+    # nodes that would run out of memory, according to the running cluster's measurements
     crowded: tuple[Crowded, ...] = ()
 
     @property
     def promises(self) -> tuple[protocol.NodePromise, ...]:
-        """The promises to self-fence that the nodes make with this configuration."""
+        """Return the promises to self-fence that the nodes make with this configuration."""
         return planned_promises(self.settings, self.cib, options_at(self.cib, 0))
 
 
 def read(config: str | None, file: str | None) -> Inputs:
-    """Reads the inputs of a proof. Raises SettingsError or NothingToProve."""
+    """Read the inputs of a proof. Raises SettingsError or NothingToProve."""
     settings = read_settings(config_path(config))
     cib = _own(settings) if file is None else read_file(file)
     source = file or "the configuration"
@@ -175,7 +175,9 @@ def read(config: str | None, file: str | None) -> Inputs:
 
 
 def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
-    """Nothing while the cluster does not run here: then nobody has measured anything."""
+    """Return the nodes that would run out of memory. There are no measurements, and so no result, unless the cluster
+    runs here.
+    """
     if not is_running(settings):
         return ()
     try:
@@ -189,14 +191,14 @@ def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
 
 
 def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) -> Inputs:
-    """The inputs from a node's own quorate.toml, with what the cluster has agreed on.
+    """Return the inputs for a node's own quorate.toml, with the cluster-wide settings from the CIB applied.
 
-    `is_own`: this machine is such a node. Raises NothingToProve.
+    `is_own` means that this machine is such a node. Raises NothingToProve.
     """
     try:
         agreed = agreed_in(cib)
     except AgreedError:
-        agreed = None  # of a newer release: the file says it, too
+        agreed = None  # from a newer release; the file has the same settings
     return _made(
         agreed.over(settings) if agreed is not None and settings.node in agreed.names else settings,
         cib,
@@ -211,7 +213,8 @@ def _made(settings: Settings, cib: Cib, source: str, *, is_own: bool) -> Inputs:
     is_maintained = options_at(playable, 0).maintenance_mode
     if is_maintained:
         playable = after_maintenance(playable)
-    if not services(playable) and not settings.store.nodes:  # a primary by the store is no service of the cluster
+    # the store can elect a primary that is not a cluster resource
+    if not services(playable) and not settings.store.nodes:
         raise NothingToProve(
             f"{source} has no services that can be played, so there is nothing to prove; add them with `crm configure`"
         )
@@ -230,7 +233,7 @@ def _is_installed(agent: str) -> bool:
 
 
 def read_other(inputs: Inputs, file: str) -> Inputs:
-    """The same cluster with the configuration in this file. Raises NothingToProve."""
+    """Return the inputs for the same cluster with the configuration in this file. Raises NothingToProve."""
     cib, left_out = _playable(inputs.settings, read_file(file), file)
     cib, powerless = without_power(cib, _is_installed, is_own=inputs.is_own)
     is_maintained = options_at(cib, 0).maintenance_mode
@@ -241,13 +244,13 @@ def read_other(inputs: Inputs, file: str) -> Inputs:
 
 
 def _playable(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
-    """The CIB that can be played at this moment, and what was left out of it. Raises NothingToProve."""
+    """Return the CIB prepared for simulation at the current time, and what was left out of it. Raises NothingToProve."""
     _check(settings, cib, source)
     return without(shifted_status.at(cib, from_process("quorate", []).now()))
 
 
 def read_file(file: str) -> Cib:
-    """Reads a CIB from a file. Raises NothingToProve."""
+    """Read a CIB from a file. Raises NothingToProve."""
     try:
         return Cib.parse(from_process("quorate", []).read_file(file))
     except OSError as error:
@@ -257,7 +260,7 @@ def read_file(file: str) -> Cib:
 
 
 def _own(settings: Settings) -> Cib:
-    """The CIB of the running cluster, or else the one that is stored on this node."""
+    """Return the CIB of the running cluster, or else the one that is stored on this node."""
     try:
         if is_running(settings):
             with Connection(settings.run_dir, client="quorate prove") as connection:
@@ -299,9 +302,11 @@ _REFERENCES = ("rsc", "with-rsc", "first", "then", "node")
 
 
 def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
-    """A configuration that can be played, and a few words for each thing that it lacks."""
+    """Return the configuration without the bundles that cannot be simulated, and a short description of each one that
+    was removed.
+    """
     copy = cib.copy()
-    told: dict[str, str] = {}  # id -> words
+    told: dict[str, str] = {}  # id -> description
     for element in [
         each
         for each in copy.configuration.iter("bundle")
@@ -324,7 +329,11 @@ def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
 
 
 def after_maintenance(cib: Cib) -> Cib:
-    """What runs goes on running then. In the simulated cluster nothing runs yet, so nothing would be started."""
+    """Return the configuration with maintenance mode switched off.
+
+    A real cluster keeps its services running in maintenance mode. The simulated one starts empty, so it would start
+    nothing.
+    """
     copy = cib.copy()
     for pair in [
         each for each in copy.configuration.iterfind("crm_config//nvpair") if each.get("name") == "maintenance-mode"
@@ -335,7 +344,7 @@ def after_maintenance(cib: Cib) -> Cib:
 
 
 def _drop(element: Element) -> None:
-    """Removes a resource, and the group or clone that is empty then."""
+    """Remove an element, and also its group or clone if that is then empty."""
     parent = element.getparent()
     if parent is None:
         return

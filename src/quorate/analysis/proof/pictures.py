@@ -1,4 +1,6 @@
-"""The proof as SVG: faults by services, and the time line of one fault. Words repeat what colours say."""
+"""Draws the results of `quorate prove` as SVG: a table of faults by services, and the timeline of one fault. Labels
+repeat what colours show.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ _LETTER, _ROW, _CELL = 7, 22, 96
 
 
 def table(proof: Proof) -> bytes:
-    """A row for each fault, a column for each service."""
+    """Return an SVG table with a row for each fault and a column for each service."""
     left = 16 + _LETTER * max((len(each.text) for each in proof.verdicts), default=10)
     picture = _picture(left + _CELL * len(proof.services) + 8, _ROW * (len(proof.verdicts) + 1) + 12)
     for column, name in enumerate(proof.services):
@@ -55,7 +57,7 @@ def _cell(each: Verdict, name: str) -> tuple[Word, str]:
 
 
 def time_line(proof: Proof, run: CaseRun) -> bytes:
-    """A lane for each node and service; where a node has no power, its lanes are red."""
+    """Return an SVG timeline with a lane for each node and service. A node's lanes are red while it has no power."""
     ends = [end for span in run.spans for end in (span.since, span.until or 0)] + [line.ms for line in run.story]
     whole = max(ends, default=0) + 5_000
     lanes = [(node, name) for node in sorted({span.node for span in run.spans}) for name in proof.services]

@@ -1,7 +1,8 @@
-"""What fails together: heartbeat links, arbiters, fence devices and other machines that are in one network are behind one switch.
+"""Groups what fails together. Heartbeat links, arbiters, fence devices and other hosts in one network are assumed to be
+behind one switch.
 
-Which cable ends where is not known. Known are addresses: a network is taken to be /24 (IPv6: /64). What has a name and no address
-is in a network of its own.
+The cabling is unknown, so networks are inferred from addresses, as /24 (IPv6: /64). A host that is known only by name
+gets a network of its own.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from quorate.model.fencing.devices import Device
 from quorate.model.settings import SerialLink, Settings
 
 _PREFIX = {4: 24, 6: 64}
-ELSEWHERE = "elsewhere"  # in a network of which nothing is known
+ELSEWHERE = "elsewhere"  # the name of an unknown network
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipaddress", "hostname", "host", "url")
 
 
 class NetworkPlace(msgspec.Struct, kw_only=True):
-    """One network, by the names of what is in it."""
+    """One network, with the names of everything in it."""
 
     name: str
     links: list[str] = msgspec.field(default_factory=list)
@@ -32,7 +33,7 @@ class NetworkPlace(msgspec.Struct, kw_only=True):
 
 
 def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] = ()) -> tuple[NetworkPlace, ...]:
-    """Networks of links first, in the order of the file."""
+    """Return the networks. Those with heartbeat links come first, in the order of quorate.toml."""
     found: dict[str, NetworkPlace] = {}
 
     def at(address: str) -> NetworkPlace:
@@ -66,7 +67,7 @@ def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] =
 
 
 def hosts_of(arbiter: Arbiter) -> tuple[str, ...]:
-    """Names and addresses at which it is asked over a network."""
+    """Return the host names and addresses at which an arbiter is reached over a network."""
     if arbiter.nature is Nature.POSTPONE or arbiter.kind in ("disk", "command"):
         return ()
     if arbiter.kind == "reference":
@@ -85,7 +86,7 @@ def _host(text: str) -> str:
 
 
 def network_of(host: str) -> str:
-    """Or the name itself."""
+    """Return the network of an address, or the host name itself if it is not an address."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:

@@ -1,4 +1,4 @@
-"""The whole proof: a cluster is formed once, and a copy of it plays each fault with each seed."""
+"""Runs a proof: forms a simulated cluster once, then simulates each fault with each seed in a forked copy of it."""
 
 from __future__ import annotations
 
@@ -25,29 +25,27 @@ NO_FAULT = "without any fault"
 
 
 class Proof(msgspec.Struct, kw_only=True):
-    """`verdicts` in the order of the cases; what does not run without any fault comes first, if there is something. `tops`: the group or
-    clone of each service. `monitors`: of each, the milliseconds between two looks. `clones`: services of which any instance will do;
-    `promoted`: such of which one is promoted. `late`: actions that need longer than they may. `off`: services that somebody has switched
-    off. `demotes`: what is to be done (`on-fail`) when the demote of a service fails, as it may when the service has ended. `heard`:
-    services whose end their node hears at once."""
+    """The result of `quorate prove`."""
 
+    # In the order of the cases. If some services do not run even without a fault, a verdict about that comes first.
     verdicts: list[Verdict]
     services: tuple[str, ...]
-    tops: dict[str, str] = {}
-    monitors: dict[str, int] = {}
-    clones: tuple[str, ...] = ()
-    promoted: tuple[str, ...] = ()
-    late: tuple[Late, ...] = ()
-    off: tuple[str, ...] = ()
+    tops: dict[str, str] = {}  # the group or clone of each service
+    monitors: dict[str, int] = {}  # the monitor interval of each service, in milliseconds
+    clones: tuple[str, ...] = ()  # services for which any running instance is enough
+    promoted: tuple[str, ...] = ()  # services that need a promoted instance
+    late: tuple[Late, ...] = ()  # actions that take longer than their timeout
+    off: tuple[str, ...] = ()  # services that are stopped on purpose
+    # the `on-fail` of each service's demote, which may fail if the service has died
     demotes: dict[str, str] = {}
-    heard: tuple[str, ...] = ()
+    heard: tuple[str, ...] = ()  # services whose death their node notices at once
 
     def find(self, text: str) -> Verdict | None:
         return next((each for each in self.verdicts if each.text == text), None)
 
 
 def formed(settings: Settings, cib: Cib, recorded: Measured | None = None) -> tuple[ProvedCluster, bool]:
-    """The cluster at rest, and whether it has come to rest."""
+    """Build and start the simulated cluster. Return it, and whether it has become idle."""
     cluster = ProvedCluster.made(World("proof"), settings, cib, recorded)
     return cluster, cluster.form()
 
@@ -62,9 +60,10 @@ def prove(
     in_pairs: bool = False,
     recorded: Measured | None = None,
 ) -> Proof:
-    """Plays the faults on a cluster, and judges each.
+    """Simulate the faults on a cluster, and return a verdict for each.
 
-    `chosen`: cases that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead.
+    `select` chooses the cases to simulate. `seeds` limits the number of runs per case. With `in_pairs`, pairs of faults
+    are simulated instead.
     """
     cluster, _ = formed(settings, cib, recorded)
     order = tuple(cluster.services)
@@ -73,7 +72,7 @@ def prove(
     found = [fault for fault in (pairs(known, cluster.nodes) if in_pairs else known) if chosen(fault)] if serves else []
     works = [(fault, seed) for fault in found for seed in range(1, min(seeds, fault.seeds) + 1)]
     runs: dict[str, list[CaseRun]] = {fault.id: [] for fault in found}
-    rests: dict[str, Where] = {}  # a copy of this process has what there is when it begins
+    rests: dict[str, Where] = {}  # each child process sees the entries that exist when it is forked
     for number, data in carried_out([_work(cluster, *each, rests) for each in works], jobs or processors()):
         run = decoded(data)
         runs[works[number][0].id].append(run)

@@ -1,7 +1,8 @@
-"""The simulated cluster of a proof: one quorate.toml and one CIB, with all around it that can fail.
+"""The simulated cluster for `quorate prove`, built from one quorate.toml and one CIB, with everything around it that
+can fail.
 
-Beside the nodes there are the networks, in which links, arbiters, fence devices and other machines can be reached or not; power
-switches, of which each knows its machines; watchdogs; and what the status section remembers.
+Besides the nodes, it models the networks through which links, arbiters, fence devices and other hosts are reached, the
+fence devices and the machines that each controls, the watchdogs, and the state that the status section holds.
 """
 
 from __future__ import annotations
@@ -49,15 +50,15 @@ from .shifted_status import FAILURES
 from .times import Measured, Times
 from .watch import Guests, ServiceWatch
 
-TIMED_OUT = 124  # as the simulated cluster has the end of a fence agent by its timeout
-AGENTS = 2  # the connection of agents that ask their manager
+TIMED_OUT = 124  # the simulator's exit code for a fence agent that timed out
+AGENTS = 2  # the id of the connection over which agents talk to their manager
 FORM_NS = 180 * SECOND
 STEP_NS = 250 * MILLISECOND
-NEWS_NS = 20 * MILLISECOND  # until a node hears that a service has ended
-BOOT_NS = 60 * SECOND  # until a machine that was switched on runs the cluster's software again
-SHOT_NS = (4 * SECOND, 5 * SECOND)  # what a power switch needs, as long as nobody has measured it
+NEWS_NS = 20 * MILLISECOND  # until a node learns that a service has died
+BOOT_NS = 60 * SECOND  # from power-on until the cluster software runs again
+SHOT_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if none has been measured
 ASKED_NS = (50 * MILLISECOND, 300 * MILLISECOND)
-SILENT_NS = 10 * SECOND  # after which an agent gives up a device that does not answer
+SILENT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
 FOREVER_NS = 10**6 * SECOND
 FORGETS_NS_MAX = 900 * SECOND
 DISK_AGENT, WITNESS_AGENT = "fence_quorate_disk", "fence_quorate_witness"
@@ -66,11 +67,13 @@ _HEALTH = "#health"
 
 
 class ProvedCluster(SimulatedCluster):
-    """`form` starts the cluster; then faults may begin. Methods in the middle are what can fail."""
+    """A simulated cluster with a user's configuration. Call `form` to start it, and then inject faults with methods
+    such as `freeze`.
+    """
 
     @classmethod
     def made(cls, world: World, settings: Settings, cib: Cib, recorded: Measured | None = None) -> ProvedCluster:
-        """Makes the cluster from the settings and a CIB with its status. Neither is changed."""
+        """Create the cluster from the settings and a CIB with its status. Neither is modified."""
         cluster = cls.of(world, settings, staged(cib, settings))
         cluster.prepare(settings, cib, recorded)
         return cluster
@@ -89,10 +92,10 @@ class ProvedCluster(SimulatedCluster):
         )
         hosts = dict.fromkeys(asked)
         self.switches = places(settings, tuple(self.power.values()), hosts)
-        self.silent: set[str] = set()  # machines outside that do not answer; membership only
-        self.dark: set[tuple[str, str]] = set()  # node, network that it does not reach; membership only
-        self.broken: set[str] = set()  # fence devices; membership only
-        self.broken_arbiters: set[str] = set()  # membership only
+        self.silent: set[str] = set()  # external hosts that do not answer; used only for membership tests
+        self.dark: set[tuple[str, str]] = set()  # (node, network) pairs; used only for membership tests
+        self.broken: set[str] = set()  # fence devices; used only for membership tests
+        self.broken_arbiters: set[str] = set()  # used only for membership tests
         self.longest_stop_ms = longest_stop_ms(cib)
         promises = planned_promises(settings, cib, options_at(cib, 0))
         self.failover_ms = max((entry.failover_ms for entry in promises), default=0)  # without a fence device
@@ -101,12 +104,11 @@ class ProvedCluster(SimulatedCluster):
             for each in self.services.values()
             for operation in ("start", "promote")
         ]
-        self.starts_ns = sum(starts)  # all services, one after the other
+        self.starts_ns = sum(starts)  # the time to start all services in sequence
         looking = (each.monitor_ms for each in self.services.values() if each.ping is not None)
-        self.notices_ns = (
-            max((*looking, _device_monitor_ms(cib)), default=0) * MILLISECOND
-        )  # what agents look for outside
-        self.forgets_ns = min(FORGETS_NS_MAX, failure_timeout_ms(cib) * MILLISECOND)  # failures, by themselves
+        # The longest time until a monitor notices an external failure.
+        self.notices_ns = max((*looking, _device_monitor_ms(cib)), default=0) * MILLISECOND
+        self.forgets_ns = min(FORGETS_NS_MAX, failure_timeout_ms(cib) * MILLISECOND)  # until failures expire
         self.watch = ServiceWatch(self, self.services)
         provided = guests(cib)
         for name in (*remote_nodes(cib), *provided.values()):
@@ -126,13 +128,16 @@ class ProvedCluster(SimulatedCluster):
             node.reset_ns = BOOT_NS
 
     def _join_two(self, link: SerialLink) -> None:
+        """Cut a serial link between all nodes except the two that it connects."""
         for a in self.nodes.values():
             for b in self.nodes.values():
                 if a is not b and not {a.name, b.name} <= set(link.devices):
                     self.network.cut(a.id, b.id, link.name)
 
     def form(self) -> bool:
-        """Whether the cluster has come to rest; what does not run then does not run without any fault."""
+        """Boot all nodes, and return whether the cluster has become idle. A service that does not run then is down even
+        without a fault.
+        """
         for node in self.nodes.values():
             node.boot()
         for name, far in self.remotes.items():
@@ -144,7 +149,9 @@ class ProvedCluster(SimulatedCluster):
         return self.rests(FORM_NS + self.starts_ns)
 
     def _remember(self) -> None:
-        """Tickets, failures and attributes of nodes, as the status section has them; agents that are played set their own."""
+        """Restore tickets, failures and node attributes from the original status section. Simulated agents set their
+        own attributes.
+        """
         name = next(iter(self.nodes))
         if self._tickets is not None and len(self._tickets):
             status = etree.Element("status")
@@ -166,7 +173,8 @@ class ProvedCluster(SimulatedCluster):
         self.world.run_until(self.world.now + 2 * SECOND)
 
     def set_attribute(self, node: str, name: str, value: str) -> None:
-        asked = self.nodes.get(node) or next(iter(self.awake()), None)  # a remote node asks by way of a member
+        # a remote node sends its request through a member
+        asked = self.nodes.get(node) or next(iter(self.awake()), None)
         if asked is not None and asked.manager is not None:
             serial, request = self.new_request("attribute")
             asked.ask(AGENTS, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node))
@@ -175,7 +183,7 @@ class ProvedCluster(SimulatedCluster):
         return "\n".join(name for name in self.places if name not in self.guest_names)
 
     def rests(self, longest_ns: int) -> bool:
-        """Lets time pass until nothing goes on, or for so long."""
+        """Advance time until the cluster is idle, or for at most `longest_ns`. Return whether it is idle."""
         end = self.world.now + longest_ns
         quiet_since = None
         while self.world.now < end:
@@ -186,7 +194,7 @@ class ProvedCluster(SimulatedCluster):
         return False
 
     def awake(self) -> list[SimulatedNode]:
-        """Nodes whose manager can act."""
+        """Return the nodes whose manager can act."""
         now = self.world.now
         return [
             node
@@ -198,7 +206,9 @@ class ProvedCluster(SimulatedCluster):
         ]
 
     def busy(self) -> str:
-        """What goes on among those that can act; "" when nothing does. A fencing that fails again and again is nothing to wait for."""
+        """Return what the active nodes are busy with, or "" if they are idle. A fencing that keeps failing does not
+        count.
+        """
         for node in self.nodes.values():
             if node.machine.is_on and node.manager is None and not node.departed and not node.gave_up:
                 return f"{node.name} starts"
@@ -222,14 +232,17 @@ class ProvedCluster(SimulatedCluster):
 
     @property
     def quorate(self) -> list[str]:
-        """Nodes that can act and have quorum."""
+        """Return the nodes that can act and have quorum."""
         return [
             node.name for node in self.awake() if node.manager is not None and node.manager.situation.rights.quorate
         ]
 
     @property
     def unfenced(self) -> dict[str, str]:
-        """Nodes that are really lost, and that the others cannot fence: why. Who is cut off itself may say so of all others."""
+        """Return the nodes that are really lost and that the others cannot fence, with the reason.
+
+        Reachable nodes are excluded, because an isolated node may report all the others as unfenced.
+        """
         here = {node.name for node in self.awake()} | {
             name for name, far in self.remotes.items() if far.machine.is_on and far.is_plugged
         }
@@ -237,7 +250,7 @@ class ProvedCluster(SimulatedCluster):
         return {name: why for name, why in self.watch.unfenced.items() if name not in here}
 
     def freeze(self, name: str) -> None:
-        """The whole machine stands still with its guests, for longer than anybody watches."""
+        """Freeze a whole machine and its guests for the rest of the run."""
         for guest in list(self.guests.on(name)):
             self.freeze(guest)
         if name in self.remotes:
@@ -249,17 +262,17 @@ class ProvedCluster(SimulatedCluster):
             self.watch.freeze(name)
 
     def darken(self, networks: Collection[str], nodes: Iterable[str] | None = None) -> None:
-        """These nodes (None: all) do not reach what is in these networks beside the nodes themselves."""
+        """Make the arbiters, devices and hosts in these networks unreachable from `nodes` (None: all nodes)."""
         for name in self.nodes if nodes is None else nodes:
             self.dark |= {(name, network) for network in networks}
         self._look_outside()
 
     def answers(self, node: str, host: str) -> bool:
-        """Whether a machine outside the cluster does, to a node."""
+        """Return whether an external host answers a node."""
         return host not in self.silent and (node, network_of(host)) not in self.dark
 
     def silence(self, host: str) -> None:
-        """A machine outside the cluster fails."""
+        """Make an external host fail."""
         self.silent.add(host)
         self._look_outside()
 
@@ -268,7 +281,7 @@ class ProvedCluster(SimulatedCluster):
         self._look_outside()
 
     def _look_outside(self) -> None:
-        """Who does without what from now on."""
+        """Update the services and arbiters to match which external hosts each node can reach."""
         for name, service in self.services.items():
             for node in self.watch.where(name):
                 if not all(self.answers(node, host) for host in service.needs):
@@ -285,7 +298,7 @@ class ProvedCluster(SimulatedCluster):
                     model.cut.add(node)
 
     def ends(self, node: str, service: str) -> None:
-        """A service ends by itself. A cluster node hears of it at once, if anybody tells."""
+        """Make a service die. A cluster node learns of it at once if the service raises events."""
         for resource in [each for each in self.places[node].machine.services if plain(each) == service]:
             self.doings.dead.add((node, service))
             ServiceDies(node=node, resource=resource).inject(self)
@@ -316,7 +329,7 @@ class ProvedCluster(SimulatedCluster):
             self.world.note(device.id, f"{action} {machine.name} for {by}{meant}")
             if action != "on":
                 if isinstance(machine, SimulatedRemote) and machine.name in self.watch.frozen:
-                    machine.is_plugged = True  # it was silent because it stood still
+                    machine.is_plugged = True  # it was unreachable only because it was frozen
                 machine.power_off()
             if action != "off":
                 self.world.after(BOOT_NS, lambda: self._boots(machine))
@@ -343,16 +356,20 @@ class ProvedCluster(SimulatedCluster):
         return not any(device.id in place.devices and (node, place.name) in self.dark for place in self.switches)
 
     def _obeys(self, device: Device, machine: SimulatedNode) -> bool:
-        """A letter on the quorum disk is read by who is alive. The silence of others proves something only where they have a watchdog."""
+        """Return whether the device can fence the machine.
+
+        Only a live node reads a poison pill on the quorum disk. Silence proves that a node is off only if it has a
+        watchdog.
+        """
         if device.agent != DISK_AGENT:
             return True
         is_reader = machine in self.awake() and self._reaches(machine.name, device)
         return is_reader or (bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote))
 
     def _letter_ns(self, machine: SimulatedNode) -> int:
-        """The time until a node that was sent a letter counts as off.
+        """Return the time until a node that was sent a poison pill counts as off.
 
-        That is soon if it answers, else when its watchdog has certainly struck.
+        That is soon if it answers, and otherwise when its watchdog is certain to have fired.
         """
         disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
         times = disk_timing.times_of(self.settings, disk)
@@ -361,7 +378,9 @@ class ProvedCluster(SimulatedCluster):
         return disk_timing.letter_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_content(self, node: SimulatedNode) -> bool:
-        """Whether a node can read its letters, or is with most of the votes. If not, its disk process does not let the watchdog be fed."""
+        """Return whether a node can read the quorum disk or is in a majority. If not, its disk process stops the
+        watchdog from being fed.
+        """
         if not any(model.arbiter.kind == "disk" and node.name in model.cut for model in self.arbiters.models.values()):
             return True
         view = node.manager.situation.view if node.manager is not None else None
@@ -370,7 +389,7 @@ class ProvedCluster(SimulatedCluster):
 
 
 class _Resets(Observer):
-    """Notes the nodes that self-fence, and their next boot."""
+    """Records the nodes that self-fence, and schedules their next boot."""
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
@@ -382,7 +401,7 @@ class _Resets(Observer):
 
 
 class _Pings(Observer):
-    """Agents that look for other machines, and tell in an attribute of their node how many answer."""
+    """Simulates ping agents, which report in a node attribute how many external hosts answer."""
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
@@ -401,13 +420,15 @@ class _Pings(Observer):
 
 
 def _device_monitor_ms(cib: Cib) -> int:
-    """The longest interval at which a fence device is looked at that services are bound to."""
+    """Return the longest monitor interval of the fence devices that services are bound to."""
     found = (cib.find_id(bond.device) for bond in bonds_to_devices(cib))
     return max((monitor_ms(cib, device) for device in found if device is not None), default=0)
 
 
 def staged(cib: Cib, settings: Settings) -> bytes:
-    """The configuration with the nodes of quorate.toml, without status and without what was agreed elsewhere."""
+    """Return the configuration with the nodes of quorate.toml, without the status and without the stored cluster-wide
+    settings.
+    """
     copy = cib.copy()
     root = copy.root
     for each in root.findall("configuration/crm_config/cluster_property_set[@id='quorate-settings']"):
@@ -427,7 +448,9 @@ def staged(cib: Cib, settings: Settings) -> bytes:
 
 
 def _attributes(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
-    """(node, name, value) of transient attributes: failures, and what the administrator or unknown agents have set."""
+    """Return (node, name, value) of the transient attributes to restore: failures, and those set by the administrator
+    or by unknown agents.
+    """
     return [
         (state.get("uname") or "", pair.get("name") or "", pair.get("value") or "")
         for state in cib.status.iterchildren("node_state")

@@ -1,7 +1,9 @@
-"""Remedies: what an administrator would type against a fault that ends badly, tried in the simulated cluster before it is told.
+"""Finds remedies for the faults that end badly in `quorate prove`, and verifies each in the simulated cluster before it
+is shown.
 
-A candidate is a few lines. Those for `crm` are carried out by the shell itself, on a copy of the configuration; then the fault is played
-again, with those of its kind. Only what helps there and makes nothing worse is told.
+A candidate is a few lines that an administrator would type. The real `crm` shell executes its commands on a copy of the
+configuration. Then the fault is simulated again, together with similar ones. A candidate is reported only if it helps
+and makes nothing worse.
 """
 
 from __future__ import annotations
@@ -32,8 +34,8 @@ from .proved_cluster import staged
 from .shifted_status import drop, failures
 from .verdicts import Verdict, Word
 
-TRIALS_MAX = 24  # configurations that are played in all
-AT_ONCE_MAX = 32  # faults against which a candidate is played together
+TRIALS_MAX = 24  # the total number of configurations to simulate
+AT_ONCE_MAX = 32  # the number of similar faults against which a candidate is tested
 
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,14 +43,14 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Cost(msgspec.Struct, frozen=True, order=True):
-    """How bad a fault is, to be compared."""
+    """The severity of a fault's outcome, for comparison."""
 
     word: Word
     fenced: int
     services: int
-    times: int  # that a service was away
+    times: int  # the most outages of any one service
     minutes: int
-    causes: int = 0  # of what does not run without any fault
+    causes: int = 0  # the number of reasons why services do not run even without a fault
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -56,9 +58,10 @@ _decoder = msgspec.msgpack.Decoder(dict[str, Cost])
 
 
 def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
-    """Finds a remedy for each bad verdict, by its id.
+    """Return a remedy for each bad verdict that has one, by the verdict's id.
 
-    Faults that end alike are tried together: one of them with each candidate, all with the one that helps.
+    Faults with the same symptoms are grouped. Each candidate is tried on one of them, and a candidate that helps is
+    then tried on all.
     """
     found = _by_watchdog(inputs, proof, jobs)
     helpful: dict[tuple[str, ...], Candidate] = {}
@@ -81,7 +84,8 @@ def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
             if not _helps(group[0], costs, proof):
                 if group[0].text != NO_FAULT or not costs or costs[NO_FAULT] >= cost_of(group[0]):
                     continue
-                found[group[0].id] = Remedy(lines=candidate.lines)  # a step towards a cluster in which all runs
+                # a step towards a cluster in which all services run
+                found[group[0].id] = Remedy(lines=candidate.lines)
                 break
             keys = {each.key for each in group[:AT_ONCE_MAX]} | {
                 each.key for each in proof.verdicts if each.kind == "node"
@@ -125,7 +129,7 @@ def _symptoms(each: Verdict, proof: Proof) -> object:
 
 
 def is_unseen(each: Verdict, proof: Proof) -> bool:
-    """Nobody looks whether the service lives."""
+    """Return whether a service stays down because it has no monitor."""
     return (
         bool(each.service)
         and not proof.monitors.get(each.service)
@@ -135,9 +139,10 @@ def is_unseen(each: Verdict, proof: Proof) -> bool:
 
 
 def is_avoidable(each: Verdict, proof: Proof) -> bool:
-    """Whether another configuration could avoid a verdict.
+    """Return whether another configuration could avoid a verdict.
 
-    None avoids an outage as such, or the loss of a node together with what should have fenced it. Only a watchdog helps there.
+    No configuration avoids an outage as such. Nor does one help if a node is lost together with its fence device: only
+    a watchdog does.
     """
     if each.word is Word.AT_RISK:
         return True
@@ -150,7 +155,8 @@ def is_avoidable(each: Verdict, proof: Proof) -> bool:
     is_whole = any(name in proof.clones for name in each.services)
     is_unseen = proof.monitors.get(each.service, 0) >= LONG_MONITOR_MS
     returns = each.kind == "node" and max(each.worst.times.values(), default=0) > 1
-    is_shot = bool(each.worst.fenced) and each.kind == "service"  # for a service that simply dies
+    # a node was fenced merely because a service died
+    is_shot = bool(each.worst.fenced) and each.kind == "service"
     return (
         is_shot
         or bool(each.worst.fenced and proof.late)
@@ -174,7 +180,9 @@ _FAILURES = frozenset(
 
 
 def _is_of_a_failure(fault: Sentence) -> bool:
-    """Whether the fault is a failure of an action, or of something that the cluster needs. No configuration makes that shorter."""
+    """Return whether the fault is the failure of an action, or of something that the cluster needs. No configuration
+    shortens that outage.
+    """
     second = fault.fields.get("second")
     return _is_of_a_failure(second) if isinstance(second, Sentence) else fault.code in _FAILURES
 
@@ -186,7 +194,7 @@ def cost_of(each: Verdict) -> Cost:
 
 
 def _helps(each: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
-    """Whether the fault is cured, and nothing else that was played is worse than before."""
+    """Return whether the fault is cured, and no other simulated fault has become worse."""
     after = costs.get(each.key)
     if after is None or after >= cost_of(each) or after.word >= Word.AT_RISK:
         return False
@@ -197,9 +205,9 @@ def _helps(each: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
 
 
 def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
-    """The costs of the faults with a candidate, by their keys.
+    """Return the costs of the faults with a candidate applied, by their keys.
 
-    There are none if its lines cannot be carried out, or not everything can be played with them.
+    The result is empty if its commands fail, or if some of the faults cannot be simulated.
     """
 
     def work() -> bytes:
@@ -219,7 +227,7 @@ def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: i
 
 
 def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
-    """The configuration after the lines; None: the shell refuses one of them."""
+    """Return the inputs with the candidate applied, or None if the shell rejects one of its commands."""
     given = candidate.played or tuple(command for line in candidate.lines if (command := command_of(line)))
     commands = [shlex.split(command, comments=True) for command in given]
     settings = candidate.settings or inputs.settings
@@ -247,15 +255,14 @@ def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
                 return None
         with open(path, "rb") as file:
             cib = Cib.parse(file.read())
-    for pair in (
-        failures(cib, candidate.cleaned) if candidate.cleaned else ()
-    ):  # the shell does this with a running cluster only
+    # The shell can clear failures only on a running cluster.
+    for pair in failures(cib, candidate.cleaned) if candidate.cleaned else ():
         drop(pair)
     return msgspec.structs.replace(inputs, settings=settings, cib=cib)
 
 
 def _with_nodes(inputs: Inputs) -> bytes:
-    """The CIB with its nodes and its status, which knows how long agents need."""
+    """Return the CIB with all nodes and with its status, which has the durations of agent actions."""
     cib = Cib.parse(staged(inputs.cib, inputs.settings))
     nodes = cib.section("nodes")
     if nodes is None:

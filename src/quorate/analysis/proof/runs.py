@@ -1,4 +1,6 @@
-"""One run: a fault begins in a formed cluster, and is watched until all is well again or nothing more will change."""
+"""One run of `quorate prove`: injects a fault into a formed cluster, and watches until it has recovered or nothing more
+will change.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ from .configured import Manner
 from .proved_cluster import STEP_NS, ProvedCluster
 from .watch import Span
 
-# The time line of one run, as people tell it: what was reported, what agents did, whose power was taken.
+# The timeline of a run, for the user: what the nodes reported, what the agents did, and which nodes lost power.
 
 
 LINES_MAX = 200
@@ -35,15 +37,17 @@ _LATER = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demo
 
 
 class StoryLine(msgspec.Struct, frozen=True, kw_only=True):
-    """One line of a time line. `ms`: since the fault began. `who`: a node, or a fence device."""
+    """One line of a timeline."""
 
-    ms: int
-    who: str
+    ms: int  # since the fault began
+    who: str  # a node or a fence device
     text: str
 
 
 class Story(Observer):
-    """Collects the time line of a run in `lines`, from the beginning of the fault on. What a node says again and again is told once."""
+    """Collects the timeline of a run in `lines`, from the start of the fault. A node's repeated reports are recorded
+    only once.
+    """
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
@@ -76,44 +80,41 @@ class Story(Observer):
         self._tell(node, "has no power any more")
 
 
-LEAST_NS = 15 * SECOND  # after the last change: by then a fault is noticed, or a node that boots alone has begun to act
-QUIET_NS = 75 * SECOND  # in which no service has come or gone: nothing more will change by itself
+# the minimum wait after a change; by then a fault is noticed, or a node that boots alone has begun to act
+LEAST_NS = 15 * SECOND
+QUIET_NS = 75 * SECOND  # if no service has started or stopped for this long, nothing more will change
 WATCHED_NS = 600 * SECOND
 EXPLAINED_MAX = 6
-INTENDED = ("target-role", "option")  # causes by which somebody has switched a service off
+INTENDED = ("target-role", "option")  # causes that mean that a service was stopped on purpose
 
 
 class CaseRun(msgspec.Struct, kw_only=True):
-    """What came of a fault, by service or node.
-
-    `away_ms`: how long services that served before did not, all `times` together. `down`: they do not serve at the end; `because`: why.
-    `awaited`: lost nodes that must be off before. `owners`: nodes that had a service at once, where one may. `refused`: services that were
-    to start while a lost node might still run them, and by which node that was refused. `fenced`: nodes that were switched off and not hit
-    by the fault itself, by whom; `astray`: nodes that lost their power when another one was meant, by which device. `unfenced`:
-    lost nodes that could not be fenced, and why. `off_ms`: after which time lost nodes were surely off. `problem`: why it could not be
-    played. `rest`: from which fenced nodes have come back without any interruption (`returns`)."""
+    """The outcome of one run, by service or by node."""
 
     seed: int
-    away_ms: dict[str, int] = {}
-    times: dict[str, int] = {}
-    where: dict[str, tuple[str, ...]] = {}  # each service serves at the end
-    down: tuple[str, ...] = ()
-    off: tuple[str, ...] = ()  # somebody has switched these services off
+    away_ms: dict[str, int] = {}  # the total outage of each service that was serving before
+    times: dict[str, int] = {}  # the number of those outages
+    where: dict[str, tuple[str, ...]] = {}  # the nodes on which each service serves at the end
+    down: tuple[str, ...] = ()  # services that do not serve at the end
+    off: tuple[str, ...] = ()  # services that are stopped on purpose
+    # the nodes that ran a service at the same time, although only one may
     owners: dict[str, tuple[str, ...]] = {}
-    fenced: dict[str, str] = {}
+    fenced: dict[str, str] = {}  # nodes that were fenced without being hit by the fault, and by which node
     struck: tuple[str, ...] = ()  # nodes that have self-fenced
+    # nodes that lost power although another was the target, and through which device
     astray: dict[str, str] = {}
+    # services that were to start while a lost node might still run them, and the node that refused
     refused: dict[str, str] = {}
-    unfenced: dict[str, str] = {}
-    off_ms: dict[str, int] = {}
-    was_dark: bool = False  # there was a moment in which no node had power
-    is_quorate: bool = True  # somebody has quorum at the end
-    awaited: tuple[str, ...] = ()
-    because: dict[str, tuple[causes.Because, ...]] = {}
-    problem: str = ""
-    rest: str = ""
+    unfenced: dict[str, str] = {}  # lost nodes that could not be fenced, and why
+    off_ms: dict[str, int] = {}  # the time after which each lost node was certainly off
+    was_dark: bool = False  # at some moment, no node had power
+    is_quorate: bool = True  # some node has quorum at the end
+    awaited: tuple[str, ...] = ()  # lost nodes that must be fenced before the services in `down` can start
+    because: dict[str, tuple[causes.Because, ...]] = {}  # why the services in `down` do not serve
+    problem: str = ""  # why the case could not be simulated
+    rest: str = ""  # the name of the `IdleState` from which fenced nodes came back without causing an outage
     digest: int = 0
-    story: tuple[StoryLine, ...] = ()
+    story: tuple[StoryLine, ...] = ()  # the timeline, if the run was traced
     spans: tuple[Span, ...] = ()
 
 
@@ -125,7 +126,11 @@ def decoded(data: bytes) -> CaseRun:
 
 
 def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known: Known | None = None) -> CaseRun:
-    """The cluster is spent afterwards. `traced`: with the time line. `known`: what need not be played again."""
+    """Simulate one case with one seed. The cluster cannot be reused afterwards.
+
+    With `traced`, the timeline is recorded. `known_states` has the idle states from which the rest of a run need not be
+    simulated again.
+    """
     run, story, rest = CaseRun(seed=seed), Story(cluster), None
     if traced:
         cluster.observers.append(story)
@@ -136,10 +141,10 @@ def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, k
         fault.begin(cluster)
         rest = _pass(cluster, fault, before, known or {})
         _judge(cluster, fault, before, run)
-    except Exception as error:  # a mistake of ours, told with its place
+    except Exception as error:  # a bug in quorate, reported with its location
         run.problem = violation_of(error)
     run.digest = cluster.world.digest
-    if rest is not None and not traced:  # the same, whether the return was played or not
+    if rest is not None and not traced:  # the result is the same whether or not the nodes' return was simulated
         run.rest, run.digest = rest.name, rest.digest
         run.where = (known or {}).get(rest.name, run.where)
     if traced:
@@ -148,7 +153,9 @@ def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, k
 
 
 def without_fault(cluster: ProvedCluster) -> CaseRun:
-    """What does not run although nothing has failed, and is not meant to be stopped."""
+    """Return a result that lists the services that do not run although nothing has failed, and are not stopped on
+    purpose.
+    """
     down = tuple(name for name in cluster.services if not cluster.watch.serves(name))
     because = why(cluster, down) if down else {}
     tops = {
@@ -167,7 +174,10 @@ def without_fault(cluster: ProvedCluster) -> CaseRun:
 
 
 def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) -> Rest | None:
-    """The rest before fenced nodes came back, if that has interrupted nothing."""
+    """Advance time until the cluster has recovered or nothing more will change.
+
+    Return the idle state before the fenced nodes came back, if their return caused no outage.
+    """
     world, watch = cluster.world, cluster.watch
     rest = None
     interval_ns = cluster.services[fault.service].monitor_ms * MILLISECOND if fault.service else 0
@@ -193,7 +203,7 @@ def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) 
 
 
 def _postponed_ns(cluster: ProvedCluster) -> int:
-    """What arbiters that wait for time put off."""
+    """Return the longest time by which a `delay` arbiter postpones failover."""
     found = [
         each.number("takeover_ms")
         for each in cluster.settings.arbiters
@@ -203,7 +213,7 @@ def _postponed_ns(cluster: ProvedCluster) -> int:
 
 
 def _is_well(cluster: ProvedCluster, before: list[str]) -> bool:
-    """Everything serves, and nobody is still to come back or to be fenced."""
+    """Return whether all services serve, and no node is still to come back or to be fenced."""
     present = all(node.machine.is_on or node.unplugged for node in cluster.places.values()) and not cluster.unfenced
     return present and _all_serve(cluster, before)
 
@@ -233,7 +243,7 @@ def _judge(cluster: ProvedCluster, fault: Case, before: list[str], run: CaseRun)
 
 
 def why(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
-    """The scheduler's reasons why services do not run, for one service of each group or clone."""
+    """Return the scheduler's reasons why services do not run, for one service of each group or clone."""
     judges = [node for node in cluster.awake() if node.manager is not None and node.manager.situation.synced]
     judges.sort(key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate, node.name))
     if not judges or judges[0].manager is None:
@@ -260,7 +270,7 @@ def why(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[cause
 
 
 def _kept_apart(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.Because]:
-    """Constraints by which no node may have both this promoted instance and another service, which serves now."""
+    """Yield the constraints that forbid this promoted instance on the same node as another service that is serving now."""
     top = cluster.services[name].top
     constraints = cib.section("constraints") if cluster.services[name].manner is Manner.PROMOTED else None
     for each in constraints.iterchildren("rsc_colocation") if constraints is not None else ():
@@ -272,29 +282,28 @@ def _kept_apart(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.
             yield causes.Because(kind="colocation", subject=each.get("id"), resource=other, score=-INFINITY)
 
 
-# Fenced nodes come back to a cluster that is at rest. The same follows from the same, so that it is played once and not after each fault.
-# A `Rest` names all that decides what follows. Where anything but the absence of nodes is unusual, it has no name, and the run is played
-# to its end.
+# An optimization. Fenced nodes come back to an idle cluster, and the same idle state always leads to the same result,
+# so their return is simulated once and not after each fault. The name of an `IdleState` covers everything that
+# determines the result. If anything is unusual apart from the absent nodes, the state has no name, and the run is
+# simulated to its end.
 
 
 Where = dict[str, tuple[str, ...]]
+# For each idle state after which the nodes' return caused no outage: where each service runs afterwards.
 Known = Mapping[str, Where]
 """Rests after which the return has interrupted no service -> where each serves then."""
 
-_HAS_RUN = ("0", "7", "8")  # exit codes that are no failure
+_HAS_RUN = ("0", "7", "8")  # exit codes that are not failures
 _WHEN = "last-failure-"
 
 
 class Rest(msgspec.Struct, frozen=True, kw_only=True):
-    """An idle cluster that waits for fenced nodes to come back.
-
-    `digest`: of the run until then. `times`, `away`: of each service, how often and how long it has been away.
-    """
+    """The state of an idle cluster that is waiting for fenced nodes to come back."""
 
     name: str
-    digest: int
-    times: dict[str, int]
-    away: dict[str, int]
+    digest: int  # the digest of the run so far
+    times: dict[str, int]  # the number of outages of each service
+    away: dict[str, int]  # the total outage of each service, in nanoseconds
 
     @classmethod
     def of(cls, cluster: ProvedCluster) -> Rest:
@@ -307,13 +316,13 @@ class Rest(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def is_kept(self, cluster: ProvedCluster) -> bool:
-        """Whether no service has been away since."""
+        """Return whether no service has had an outage since this state."""
         watch = cluster.watch
         return self.times == watch.times_away and all(watch.away_ns(name) == ns for name, ns in self.away.items())
 
 
 def awaits_return(cluster: ProvedCluster) -> bool:
-    """Nodes are off and will boot, and all others can act."""
+    """Return whether some nodes are off and will boot, and all others can act."""
     absent = [node for node in cluster.places.values() if not node.machine.is_on]
     return (
         bool(absent)
@@ -323,7 +332,7 @@ def awaits_return(cluster: ProvedCluster) -> bool:
 
 
 def _name(cluster: ProvedCluster) -> str:
-    """A digest of the cluster's state. It is "" if something else has failed, and may fail yet."""
+    """Return a digest of the cluster's state, or "" if something else has failed or may still fail."""
     is_odd = (
         cluster.remotes
         or cluster.network.has_cuts()
@@ -343,9 +352,8 @@ def _name(cluster: ProvedCluster) -> str:
         (node.name, sorted((name, life.is_promoted) for name, life in node.machine.services.items())) for node in nodes
     ]
     everywhere = {name for name, service in cluster.services.items() if service.manner is not Manner.ONE}
-    troubles = sorted(
-        key for key in cluster.doings.troubles if key[1] in everywhere
-    )  # these start again on a node that comes back
+    # These services start again on a node that comes back.
+    troubles = sorted(key for key in cluster.doings.troubles if key[1] in everywhere)
     disks = [node.machine.disk.delay_ns for node in nodes]
     told = repr(
         (cib.config_digest(), lives, troubles, disks, sorted(_remembered(cib.status.iterchildren("node_state"))))
@@ -354,7 +362,7 @@ def _name(cluster: ProvedCluster) -> str:
 
 
 def _remembered(states: Iterator[Element]) -> Iterator[tuple[str, ...]]:
-    """Attributes and failures of each node, without their times."""
+    """Yield the attributes and failures of each node, without their timestamps."""
     for state in states:
         node = state.get("uname") or ""
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):

@@ -1,6 +1,7 @@
-"""The configuration and its status as they are at one moment, for in the simulated cluster it is always the same day.
+"""Freezes the time-dependent parts of a CIB at one moment, because the date in the simulated cluster is always the
+same.
 
-Rules with dates are decided here, and failures that have expired are forgotten.
+Date rules are evaluated here, and expired failures are removed.
 """
 
 from __future__ import annotations
@@ -14,11 +15,14 @@ from quorate.model.rules import RuleInput, evaluate_condition
 from quorate.simulation.services import plain
 
 FAILURES = "fail-count-"
-_ALWAYS, _NEVER = "2999-01-01", "1970-01-02"  # ends of a time in which every proof is, or none
+# end dates that make a condition always true or always false in the simulation
+_ALWAYS, _NEVER = "2999-01-01", "1970-01-02"
 
 
 def at(cib: Cib, now: int) -> Cib:
-    """Another document. `now`: wall seconds, as a `LocalTime` where there are rules with dates."""
+    """Return a copy of the CIB as of `now`. That is wall-clock seconds, and should be a `LocalTime` if there are date
+    rules.
+    """
     copy = cib.copy()
     for pair in _expired(copy, now):
         drop(pair)
@@ -40,7 +44,7 @@ def drop(element: Element) -> None:
 
 
 def failures(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
-    """The fail counts in the status: all, or those of one resource or node."""
+    """Return the fail counts in the status: all of them, or those of one resource or node."""
     return [
         pair
         for state in cib.status.iterchildren("node_state")
@@ -51,7 +55,7 @@ def failures(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
 
 
 def resource_of(name: str) -> str:
-    """The primitive that a fail count is about, without the number of its instance."""
+    """Return the primitive that a fail count attribute refers to, without its instance number."""
     return plain(name.removeprefix(FAILURES).partition("#")[0])
 
 

@@ -1,4 +1,7 @@
-"""The proof in lines for people: what is grave first, one line for each cause, then the longest outages of each kind."""
+"""Formats the result of `quorate prove` as text.
+
+Grave verdicts come first, with one line per cause. The longest outage of each kind of fault follows.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +22,19 @@ from .remedies import Remedy, is_unseen
 from .times import Times
 from .verdicts import Verdict, Word, worst_store_effects
 
-HEAD, TEXT, WIDTH_MAX = 12, 40, 72
-ROWS_MAX = 10  # of each grave kind
+HEAD, TEXT, WIDTH_MAX = 12, 40, 72  # column widths: the label, and the minimum and maximum for the fault's text
+ROWS_MAX = 10  # for each grave outcome
 NAMES_MAX = 8
 REASONS_MAX = 3
 NOT_PLAYED = "no fault was played, because no service runs: mend that first, then prove again"
 AS_ABOVE = "the same as above"
 ALWAYS_LEFT_OUT = "what agents do inside"
-_FIRST = ("undefended", "fencing", "quorum", "ticket", "standby")  # causes that people should hear of before others
-_OF_OTHERS = ("colocation", "needs")  # what says nothing where the other one is down, too
-_LAST = ("clone-limit",)  # what says little beside others
-_AGAIN = ("restart", "demote", "ignore", "fence")  # on-fail by which a service comes back
+_FIRST = ("undefended", "fencing", "quorum", "ticket", "standby")  # causes that are shown before others
+_OF_OTHERS = ("colocation", "needs")  # uninformative if the other resource is down too
+_LAST = ("clone-limit",)  # causes that add little to others
+_AGAIN = ("restart", "demote", "ignore", "fence")  # on-fail values with which a service recovers
 _BEHIND = frozenset(
-    {  # causes that follow from others
+    {  # causes that are consequences of others
         "stickiness",
         "best",
         "failure",
@@ -61,14 +64,13 @@ def lines(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose:
         TEXT, min(WIDTH_MAX, 2 + max((len(each.text) for each in proof.verdicts if each.word > Word.OUTAGE), default=0))
     )
     for word in (Word.UNSAFE, Word.ALL_DOWN, Word.STAYS_DOWN, Word.AT_RISK):
-        alike: dict[object, list[Verdict]] = {}  # by the cause, and whether something helps
+        alike: dict[object, list[Verdict]] = {}  # grouped by cause, and by whether there is a remedy
         for each in sorted(
             (each for each in proof.verdicts if each.word is word),
             key=lambda each: (each.count, each.id not in remedies),
         ):
-            has_way_out = each.id in remedies or is_unseen(
-                each, proof
-            )  # of many without a monitor not each is played again
+            # If many services lack a monitor, the remedy is not simulated for each of them.
+            has_way_out = each.id in remedies or is_unseen(each, proof)
             alike.setdefault((each.count > 1, has_way_out, cause_of(each, proof)), []).append(each)
         for number, rows in enumerate(alike.values()):
             if number >= ROWS_MAX and not verbose:
@@ -120,14 +122,16 @@ def names(given: Sequence[str]) -> str:
 
 
 def short(each: Verdict) -> str:
-    """The end of a fault in a word."""
+    """Return the outcome of a fault in a word or two."""
     if not each.is_played:
         return "not played"
     return f"{_seconds(each.seconds)} s" if each.word is Word.OUTAGE else each.word.text
 
 
 def row(each: Verdict, proof: Proof, width: int = TEXT, alike: Sequence[Verdict] = ()) -> str:
-    """The line of a verdict. It also stands for the faults in `alike`, which have the same cause, and of which this is the first."""
+    """Return the line for a verdict. It also represents the faults in `alike`, which have the same cause and of which
+    this is the first.
+    """
     head = f"{_seconds(each.seconds):>4} s" if each.word is Word.OUTAGE else each.word.text
     often = f" ({each.times} of {each.runs} runs)" if each.times < each.runs else ""
     more = f" (and {len(alike) - 1} more fault{'s' if len(alike) > 2 else ''})" if len(alike) > 1 else ""
@@ -135,7 +139,7 @@ def row(each: Verdict, proof: Proof, width: int = TEXT, alike: Sequence[Verdict]
 
 
 def cause_of(each: Verdict, proof: Proof) -> object:
-    """The same for faults that end badly for the same reason."""
+    """Return a key that is equal for faults that end badly for the same reason."""
     run = each.worst
     if each.word is Word.UNSAFE:
         return tuple(run.owners)
@@ -149,7 +153,9 @@ def cause_of(each: Verdict, proof: Proof) -> object:
 
 
 def _what_to_do(todo: Sequence[str], first: Verdict) -> list[str]:
-    """What helped in the simulated cluster, and how to see the first of the faults again."""
+    """Return the lines with the remedy that helped in the simulation, and the command that replays the first of the
+    faults.
+    """
     again = f"again: quorate prove --show {first.id}"
     found = [f"{'':<{HEAD}}do: {line}" for line in todo]
     if first.text == NO_FAULT or (not found and first.word < Word.ALL_DOWN):
@@ -162,7 +168,9 @@ def _seconds(seconds: float) -> str:
 
 
 def remark(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
-    """Whom it concerns, and why it is so. `alike`: it is said of all these."""
+    """Return a message that says which services are affected, and why. It covers all verdicts in `alike`, if that is
+    given.
+    """
     run = each.worst
     whom = _names([name for name in proof.services if any(name in one.services for one in alike or (each,))])
     others = tuple(name for name in run.fenced if name not in run.awaited)
@@ -214,7 +222,7 @@ def _astray(each: Verdict) -> Sentence:
 
 
 def _late(each: Verdict, proof: Proof) -> Said:
-    """An action that cannot end in time, of one of the services."""
+    """Return a message if an action of one of the services takes longer than its timeout, or else ""."""
     late = next((one for one in proof.late if one.resource in each.services), None)
     if late is None:
         return ""
@@ -228,13 +236,13 @@ def _joined(*parts: Said) -> Said:
 
 
 def _again(each: Verdict) -> Said:
-    """Services move back when their node returns."""
+    """Return a message if services have another outage because they move back when their node returns."""
     times = max(each.worst.times.values(), default=0)
     return say("proving.again", times=times) if times > 1 and each.kind == "node" else ""
 
 
 def _unseen(each: Verdict, proof: Proof) -> Said:
-    """Most of the time nobody has looked, and nobody has told."""
+    """Return a message if most of the outage was spent waiting for the next monitor."""
     if each.service in proof.heard:
         return ""
     interval = proof.monitors.get(each.service, 0) / 1000
@@ -242,7 +250,7 @@ def _unseen(each: Verdict, proof: Proof) -> Said:
 
 
 def _why(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
-    """Why services stay down, though no node is awaited."""
+    """Return why services stay down although no node is waiting to be fenced."""
     if is_unseen(each, proof):
         unseen = {one.service for one in alike or (each,)}
         role: Said = say("proving.for-promoted") if unseen <= {*proof.promoted} else ""
@@ -263,7 +271,7 @@ def _why(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
 
 
 def telling(each: Verdict, causes: Sequence[Because], proof: Proof) -> list[Because]:
-    """Causes that do not follow from others, or from the fault itself."""
+    """Return the causes that do not follow from others or from the fault itself, the most important first."""
     behind = {*_BEHIND, "standby"} if each.kind == "planned" else _BEHIND
     down = {*each.worst.down, *(proof.tops.get(name, "") for name in each.worst.down)}
     found = [cause for cause in causes if cause.kind not in behind and (cause.score or 0) <= 0]
@@ -283,21 +291,24 @@ def _last(inputs: Inputs, hidden: int, outages: int, survived: int, *, verbose: 
 
 
 def _longest(outages: Sequence[Verdict]) -> list[Verdict]:
-    """The longest of each kind of fault; of services those that simply die count for themselves."""
+    """Return the longest outage for each kind of fault. The plain death of a service counts as a kind of its own."""
     found: dict[str, Verdict] = {}
     for each in outages:
         found.setdefault(f"{each.kind}{each.kind == 'service' and each.said.code == 'proving.dies'}", each)
     return list(found.values())
 
 
-# `--against OLD.xml`: which faults end otherwise with the new configuration.
+# `--against OLD.xml`: the faults whose outcome changes with the new configuration.
 
 
-SECONDS, SHARE = 2.0, 0.2  # two outages that differ by less are the same
+SECONDS, SHARE = 2.0, 0.2  # outages that differ by less count as equal
 
 
 def differences(old: Proof, new: Proof) -> tuple[list[Verdict], list[Verdict]]:
-    """Faults that end worse than before, and such that end better. One that there was not before is measured by its end."""
+    """Return the faults with a worse outcome than before, and those with a better one.
+
+    A fault that exists in only one of the proofs counts if it is grave.
+    """
     before = {each.key: each for each in old.verdicts}
     worse = [each for each in new.verdicts if is_worse(each, before.get(each.key))]
     better = [each for each in new.verdicts if each.key in before and is_worse(before[each.key], each)]

@@ -1,6 +1,8 @@
-"""How long agents need: as recording and history have it, else as services of their kind usually do.
+"""The durations of agent actions for `quorate prove`: measured ones from the recording and the history, or else typical
+ones for the agent.
 
-The status section keeps the duration of the last run of each operation on each node (`exec-time`); of those the longest counts.
+The status section keeps the duration of the last run of each operation on each node (`exec-time`). The longest of these
+is used.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from quorate.tools.failure import CommandFailed
 from .configured import Manner, ProvedService, timeout_ms
 
 TIMED_OUT = "2"  # op-status
-LONGER_MS = 1_000  # than the time after which it was ended: at least so much
+LONGER_MS = 1_000  # an action that timed out is assumed to have needed at least this much longer
 ASSUMED_MS = {"start": 1_000, "stop": 1_000, "promote": 1_000, "demote": 1_000, "migrate_to": 3_000}
 SHORT_MS = 50  # monitor, notify and the like
 _DATABASE = {"start": 5_000, "stop": 5_000, "promote": 3_000}
@@ -52,33 +54,33 @@ CHANGES = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 
 
 class Late(msgspec.Struct, frozen=True, kw_only=True):
-    """An action that needs longer than it may."""
+    """An action that takes longer than its timeout."""
 
     resource: str
     operation: str
-    needs_ms: int
-    may_ms: int
+    needs_ms: int  # its duration
+    may_ms: int  # its timeout
 
 
 class Times:
-    """How long the agents of one configuration need, by the status that came with it."""
+    """The durations of the agent actions of one configuration, based on its status section."""
 
     def __init__(self, cib: Cib, recorded: Measured | None = None) -> None:
-        """Reads the times from the status. `recorded` is what a recording says, which goes further back."""
+        """Read the durations from the status. `recorded` adds those from a recording, which goes further back."""
         self._measured = _measured(cib)
         for key, ms in (recorded or {}).items():
             self._measured[key] = max(ms, self._measured.get(key, 0))
 
     def knows(self, resource: str) -> bool:
-        """Whether a start or a stop of it was measured."""
+        """Return whether a start or a stop of the resource was measured."""
         return any((resource, operation) in self._measured for operation in ("start", "stop"))
 
     def fencing_ms(self, device: str) -> int | None:
-        """What a fence device has needed at most; None: nobody has measured it."""
+        """Return the longest measured duration of a fence device, or None if there is none."""
         return self._measured.get((device, FENCING))
 
     def ms(self, resource: str, operation: str, agent: str) -> int:
-        """`resource` without the number of the instance."""
+        """Return the measured or assumed duration of an action. `resource` has no instance number."""
         known = self._measured.get((resource, operation))
         if known is not None:
             return known
@@ -103,7 +105,7 @@ def _measured(cib: Cib) -> dict[tuple[str, str], int]:
 
 
 def late(cib: Cib, services: Iterable[ProvedService], times: Times) -> tuple[Late, ...]:
-    """The actions that need too long for their timeouts, in the order of the configuration."""
+    """Return the actions that take longer than their timeouts, in configuration order."""
     found = [
         Late(
             resource=service.id,
@@ -118,14 +120,16 @@ def late(cib: Cib, services: Iterable[ProvedService], times: Times) -> tuple[Lat
     return tuple(each for each in found if each.needs_ms > each.may_ms)
 
 
-# How long agents and fence devices have really needed, by the recording of this node. Every node hears of all of them.
+# The real durations of agents and fence devices, from this node's recording. Every node receives the results of all of
+# them.
 
 
-BYTES_MAX = 8 * 1024 * 1024  # of the newest files: older times say little, and reading takes its time
+# only the newest segments are read: older durations matter little, and reading is slow
+BYTES_MAX = 8 * 1024 * 1024
 
 
 def recorded_times(state_dir: str, node: str) -> Measured:
-    """Nothing where nothing was recorded that can be read."""
+    """Return the longest durations from this node's duration file and recording. Data that cannot be read is skipped."""
     found = kept_times(state_dir)
     try:
         films = find(Path(state_dir) / DIRECTORY).films.get(node, [])
@@ -138,7 +142,7 @@ def recorded_times(state_dir: str, node: str) -> Measured:
 
 
 def _newest(films: Sequence[Film]) -> Sequence[Film]:
-    """The newest recordings, in the order of time."""
+    """Return the newest recording segments, up to `BYTES_MAX`, in chronological order."""
     size, first = 0, len(films)
     while first and size + len(films[first - 1].data) <= BYTES_MAX:
         first -= 1
@@ -147,8 +151,10 @@ def _newest(films: Sequence[Film]) -> Sequence[Film]:
 
 
 def kept_times(state_dir: str) -> dict[tuple[str, str], int]:
-    """What the manager has written down over months, of the agents on this node. An action that was cut off once may have been held up by
-    something that is mended since."""
+    """Return the longest successful durations that the manager has stored over months for the agents on this node.
+
+    Timeouts are ignored, because their cause may have been fixed since.
+    """
     found: dict[tuple[str, str], int] = {}
     for name, took in read_durations(Path(state_dir)).items():
         resource, _, operation = name.rpartition(" ")[0].rpartition(" ")
@@ -158,9 +164,11 @@ def kept_times(state_dir: str) -> dict[tuple[str, str], int]:
 
 
 def longest_times(facts: Iterator[Fact]) -> Measured:
-    """An action that was cut off by its timeout would have needed longer."""
+    """Return the longest duration of each action in the facts. An action that timed out is assumed to have needed
+    longer.
+    """
     found: dict[tuple[str, str], int] = {}
-    begun: dict[str, int] = {}  # fencing -> when its device was told, at the latest
+    begun: dict[str, int] = {}  # fencing id -> the latest time at which its device was called
     for fact in facts:
         if fact.kind is EntryKind.FENCING:
             begun[fact.key] = fact.at + fact.delay

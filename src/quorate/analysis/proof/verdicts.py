@@ -1,4 +1,4 @@
-"""What the runs of one fault come to for the services: the worst of them counts."""
+"""Turns the simulated runs of one fault into a verdict for `quorate prove`. The worst run decides."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from .runs import CaseRun
 
 
 class Word(enum.IntEnum):
-    """The worst last."""
+    """The outcome of a fault for the services, from best to worst."""
 
     SURVIVES = 0
     OUTAGE = 1
-    AT_RISK = 2  # nothing stays down, but a lost node cannot be fenced, or another one was, or a node has refused to start a service twice
+    # Nothing stays down, but a lost node cannot be fenced, the wrong node was fenced, or a node refused to start a
+    # service twice.
+    AT_RISK = 2
     STAYS_DOWN = 3
     ALL_DOWN = 4
     UNSAFE = 5
@@ -30,24 +32,20 @@ class Word(enum.IntEnum):
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """The judgement of one case, whose fields `id` to `service` it repeats.
-
-    `runs`, and `times`: in how many of them it came to `word`. `seconds`: the longest outage. `services`: whom it concerns. `worst`: the
-    run that counts.
-    """
+    """The result of one case. The fields from `id` to `service` are copied from the `Case`."""
 
     id: str
-    said: Sentence
+    said: Sentence  # the localized description of the fault
     key: str
     kind: str
     count: int
     service: str
-    word: Word
-    runs: int
-    times: int
-    seconds: float
-    services: tuple[str, ...]
-    worst: CaseRun
+    word: Word  # the outcome of the worst run
+    runs: int  # the number of runs
+    times: int  # how many of them had this outcome
+    seconds: float  # the longest outage
+    services: tuple[str, ...]  # the affected services
+    worst: CaseRun  # the run that determines the verdict
     problem: str = ""
 
     @property
@@ -56,12 +54,12 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_played(self) -> bool:
-        """Otherwise nobody knows how it ends, whatever `word` says."""
+        """Return whether the simulation succeeded. If not, the outcome is unknown, whatever `word` says."""
         return not self.worst.problem
 
     @property
     def is_grave(self) -> bool:
-        """Services do not come back by themselves, or run twice."""
+        """Return whether services do not recover by themselves, or run twice."""
         return self.word >= Word.STAYS_DOWN
 
     @property
@@ -70,7 +68,10 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def word_of(run: CaseRun, count: int = 1) -> Word:
-    """Judges one run. `count` is the number of faults at once. That a node cannot be fenced is no news if its device has failed, too."""
+    """Return the outcome of one run. `count` is the number of simultaneous faults.
+
+    In a double fault, a node that cannot be fenced is expected, because its device has failed too.
+    """
     if run.owners:
         return Word.UNSAFE
     if run.was_dark or (run.down and not run.is_quorate):
@@ -83,7 +84,9 @@ def word_of(run: CaseRun, count: int = 1) -> Word:
 
 
 def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
-    """Judges the runs of one case. `order` has the services as they are configured, and `fault` the fields of the case."""
+    """Return the verdict for the runs of one case. `order` lists the services in configuration order, and `fault` has
+    the fields of the case.
+    """
     played = [run for run in runs if not run.problem] or list(runs)
     worst = max(played, key=lambda run: (word_of(run, count), max(run.away_ms.values(), default=0), -run.seed))
     word = word_of(worst, count)
@@ -103,34 +106,32 @@ def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: o
     )
 
 
-# What the faults do to a primary that takes its key in the store of two nodes, as Patroni's does. No agent of the cluster runs it.
-# The store goes on without a lost node as soon as that one is off. So a primary on the other node goes on meanwhile, and one on the lost
-# node is replaced then.
+# The effect of faults on a primary that holds its leader key in the two-node key-value store, as Patroni's does. No
+# cluster agent runs it. The store continues without a lost node as soon as that node is off. A primary on the other
+# node keeps running meanwhile, and one on the lost node is replaced then.
 
 
-ELECTION_MS = 3_000  # from the free key to the new primary, with loop_wait = 2
+ELECTION_MS = 3_000  # from the release of the key to the new primary, with loop_wait = 2
 
 
 class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
-    """What a fault does to a primary that has its key in the store.
-
-    `lost`: the node that the store has lost. `ms`: how long a primary there is away; None: until somebody does something.
-    """
+    """The effect of a fault on a primary that holds its key in the store."""
 
     fault: Verdict
-    lost: str
-    other: str
-    ms: int | None
+    lost: str  # the node that the store has lost
+    other: str  # the store's other node
+    ms: int | None  # the outage of a primary on the lost node; None: until an operator acts
 
     @property
     def said(self) -> Sentence:
+        """Return the effect as a localized message."""
         if self.ms is None:
             return say("proving.primary-waits", lost=self.lost, other=self.other)
         return say("proving.primary-moves", lost=self.lost, other=self.other, seconds=round(self.ms / 1000))
 
 
 def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[StoreEffect]:
-    """The effects of the single faults that cost the store one of its two nodes."""
+    """Yield the effects of the single faults that cost the store one of its two nodes."""
     for each in verdicts:
         run = each.worst
         lost = [name for name in nodes if name in run.off_ms or name in run.unfenced]
@@ -142,7 +143,7 @@ def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator
 
 
 def worst_store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> list[StoreEffect]:
-    """The fault after which a node's primary is away for longest, for each node."""
+    """Return, for each node, the fault that causes the longest outage of a primary on that node."""
     found: dict[str, StoreEffect] = {}
     for each in store_effects(nodes, verdicts):
         known = found.get(each.lost)

@@ -1,6 +1,8 @@
-"""Who is served all the while: from the truth of the machines alone, whatever the cluster believes.
+"""Tracks the availability of services in `quorate prove`, from the real state of the simulated machines and not from
+the cluster's view.
 
-A service counts as away from the moment in which its stop begins, or its machine stands still, until a start or a promotion is over.
+A service counts as down from the moment when its stop begins or its machine freezes, until a start or a promotion
+completes.
 """
 
 from __future__ import annotations
@@ -21,43 +23,49 @@ _NO_TAKEOVER = "no right to take over"
 
 
 class Span(msgspec.Struct, frozen=True, kw_only=True):
-    """A service serves on a node, or (`service` "") the node is off. Milliseconds since the fault; `until` None: still."""
+    """A period in which a service serves on a node, or in which the node is off."""
 
     node: str
-    service: str
-    since: int
-    until: int | None = None
+    service: str  # "" means that the node is off
+    since: int  # milliseconds since the fault
+    until: int | None = None  # None: still going on
 
 
 class ServiceWatch(Observer):
-    """`begin` starts the measuring. `owners`: nodes that had a service at the same time, where only one may."""
+    """An observer that measures the outages of services and detects services that run twice. Call `begin` to start
+    measuring.
+    """
 
     def __init__(self, cluster: SimulatedCluster, services: Mapping[str, ProvedService]) -> None:
         self._cluster = cluster
         self._services = services
-        self._serving: dict[str, set[str]] = {name: set() for name in services}  # on which nodes
+        # the nodes on which each service serves
+        self._serving: dict[str, set[str]] = {name: set() for name in services}
         self._away_since: dict[str, int] = {}
         self._away_ns: dict[str, int] = {}
         self.times_away: dict[str, int] = {}
-        self.frozen: set[str] = set()  # nodes that stand still, until they lose their power
+        self.frozen: set[str] = set()  # nodes that are frozen, until they lose power
         self.unreachable: set[str] = set()  # nodes that no client reaches
-        self.fenced: dict[str, str] = {}  # node -> by whom first
-        self.struck: set[str] = set()  # nodes that have self-fenced
-        self.astray: dict[str, str] = {}  # node that lost its power when another one was meant -> device
-        self.refused: dict[
-            str, str
-        ] = {}  # service that was to start while a lost node might run it -> node that did not do it
+        self.fenced: dict[str, str] = {}  # node -> the node that first fenced it
+        self.struck: set[str] = set()
+        self.astray: dict[str, str] = {}  # a node that lost power although another was the target -> the device
+        # A service that was to start while a lost node might still run it -> the node that refused.
+        self.refused: dict[str, str] = {}
         self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why
-        self.off_ns: dict[str, int] = {}  # lost node -> when the others knew that it is off, since the beginning
+        # lost node -> the time from the fault until the others knew that it was off
+        self.off_ns: dict[str, int] = {}
+        # service -> the nodes that ran it at once, although only one may
         self.owners: dict[str, tuple[str, ...]] = {}
-        self.was_dark = False  # no node had power
-        self.changed_at = 0  # when a service came or went last, or a node
+        self.was_dark = False  # at some moment, no node had power
+        self.changed_at = 0  # when a service or a node last came or went
         self.began: int | None = None
-        self._open: dict[tuple[str, str], int] = {}  # node, service -> since when
+        self._open: dict[tuple[str, str], int] = {}  # (node, service) -> the start of its open span
         self._spans: list[Span] = []
 
     def begin(self) -> None:
-        """What is away now has been away before. With a second fault the measuring goes on."""
+        """Start measuring. A service that is down now counts as down from the start. A second fault does not restart
+        the measurement.
+        """
         if self.began is not None:
             return
         self.began = self.changed_at = self._cluster.world.now
@@ -80,12 +88,14 @@ class ServiceWatch(Observer):
         return sorted(self._serving[service])
 
     def away_ns(self, service: str) -> int:
-        """The whole time for which a service has been away since the beginning."""
+        """Return the total outage of a service since the start."""
         since = self._away_since.get(service)
         return self._away_ns.get(service, 0) + (self._cluster.world.now - since if since is not None else 0)
 
     def spans(self) -> tuple[Span, ...]:
-        """The spans of services and of nodes without power, in the order in which they ended. Those that still last follow."""
+        """Return the spans of services and of nodes without power, in the order in which they ended, followed by the
+        open ones.
+        """
         lasting = (
             Span(node=node, service=service, since=self._ms(at)) for (node, service), at in sorted(self._open.items())
         )
@@ -105,24 +115,24 @@ class ServiceWatch(Observer):
             )
 
     def boots(self, node: str) -> None:
-        """Takes note that a node has power again."""
+        """Record that a node has power again."""
         self.changed_at = self._cluster.world.now
         self._mark(node, "", False)
 
     def freeze(self, node: str) -> None:
-        """The machine stands still, and what it runs answers nobody."""
+        """Record that a machine is frozen, so that its services do not answer."""
         self.frozen.add(node)
         for name in self._services:
             self._mark(node, name, False)
         self._look_all()
 
     def hide(self, node: str) -> None:
-        """No client reaches the machine any more, whatever it does."""
+        """Record that clients can no longer reach a machine."""
         self.unreachable.add(node)
         self._look_all()
 
     def fails(self, service: str, node: str) -> None:
-        """Takes note that a service runs on a node, but serves nobody."""
+        """Record that a service runs on a node but cannot serve clients."""
         self._set(service, node, False)
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
@@ -151,14 +161,14 @@ class ServiceWatch(Observer):
         name = plain(resource)
         if name not in self._services:
             return
-        if self._cluster.places[node].machine.services[resource].is_whole:  # it came over alive
+        if self._cluster.places[node].machine.services[resource].is_whole:  # it arrived by live migration
             self._set(name, node, True)
         manner = self._services[name].manner
         if manner is Manner.ONE or (manner is Manner.MANY and ":" in resource):
             self.count(name, self._cluster.owners(resource))
 
     def _takes_over(self, resource: str) -> str:
-        """The operation by which a node becomes an owner; "" where any number of nodes may have an instance."""
+        """Return the operation by which a node becomes an owner, or "" if any number of nodes may run an instance."""
         manner = self._services[plain(resource)].manner
         if manner is Manner.PROMOTED:
             return "promote"
@@ -176,7 +186,7 @@ class ServiceWatch(Observer):
             self.count(name, promoted)
 
     def count(self, name: str, owners: list[str]) -> None:
-        """These have the service, which only one may."""
+        """Record a violation if more than one node runs a service that only one may run."""
         if len(owners) > 1 and self.began is not None and name not in self.owners:
             self.owners[name] = tuple(owners)
             self._cluster.world.note("truth", f"{name} is active on {' and '.join(owners)}")
@@ -236,23 +246,29 @@ class ServiceWatch(Observer):
             self._away_since[name] = now
 
 
-# The machine of a guest runs as long as the service that provides it.
+# A guest's machine runs as long as the service that provides it.
 
 
 class Guests(Observer):
-    """Switches the machines of guests on and off with their services. Those of bundles do that themselves."""
+    """Switches the machines of guest nodes on and off together with their services. The machines of bundles do that
+    themselves.
+    """
 
     def __init__(
         self, cluster: SimulatedCluster, watch: ServiceWatch, names: Mapping[str, str], inside: Mapping[str, str]
     ) -> None:
-        """Takes the `names` of the guests, by the services that provide them, and `inside` as `containers` has it."""
+        """Create the observer.
+
+        `names` maps each providing service to its guest's name. `inside` maps each bundle container to the service
+        inside it.
+        """
         self._cluster = cluster
         self._watch = watch
         self._names = names
         self._inside = inside
 
     def came_to_life(self, node: str, resource: str) -> None:
-        if resource in self._inside:  # one replica in two containers has its service twice
+        if resource in self._inside:  # a replica that runs in two containers runs its service twice
             self._watch.count(self._inside[resource], self._cluster.owners(resource))
         self._look_soon(resource)
 
@@ -263,7 +279,9 @@ class Guests(Observer):
         self._cluster.world.after(1, self._look)
 
     def _look_soon(self, resource: str) -> None:
-        """A guest that moves alive has ended here and begun there in the same moment."""
+        """Update the guests a moment later, because a live migration ends on one node and begins on another at the same
+        instant.
+        """
         if plain(resource) in self._names:
             self._cluster.world.after(1, self._look)
 
@@ -275,10 +293,10 @@ class Guests(Observer):
             elif machine.machine.is_on or service in self._inside:
                 machine.power_off()
                 machine.is_plugged = True
-                self._watch.unreachable.discard(name)  # it comes back elsewhere
+                self._watch.unreachable.discard(name)  # it comes back on another node
 
     def on(self, node: str) -> Iterator[str]:
-        """Guests whose machine runs there."""
+        """Yield the guests whose machine runs on this node."""
         for service, name in self._names.items():
             if node in self._cluster.owners(service):
                 yield name

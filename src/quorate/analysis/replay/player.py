@@ -1,4 +1,8 @@
-"""Plays one file of a recording on the core of this release."""
+"""Replays one segment (file) of a recording: restores the manager from its checkpoint, and feeds it the recorded
+events.
+
+The replay uses the core of this release, which may differ from the release that made the recording.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +21,11 @@ from quorate.model.state.recording import RecordingError, opened
 
 from .sources import Film
 
-ASKING = -1  # the client as which a question is put to a manager that is played
+ASKING = -1  # the client id for requests to a replayed manager
 
 
 class ReplayedEvent(msgspec.Struct, frozen=True):
-    """One event and what comes of it now. `wall_ns`: when it was, by the node's clock."""
+    """One event, with the effects that it has in the replay. `wall_ns` is when it happened, by the node's clock."""
 
     wall_ns: int
     event: ev.Outer
@@ -29,16 +33,16 @@ class ReplayedEvent(msgspec.Struct, frozen=True):
 
 
 class Player:
-    """Plays a recording through a manager. `manager` is as it was after the last step. `events`: how many were played; `differing`: of how
-    many other effects came than those that were recorded. `problem`: why it does not go on, one sentence; "" at the end of the file."""
+    """Replays a recording segment through a manager."""
 
     def __init__(self, film: Film) -> None:
         """Restore the manager from the file's checkpoint. Raises CheckpointError."""
         self.film = film
-        self.manager: Manager = restore(film.opening.checkpoint)
+        self.manager: Manager = restore(film.opening.checkpoint)  # its state is that after the last step
         self.now = film.opening.at
+        # The number of replayed events, and how many of them had effects that differ from the recorded ones.
         self.events = self.differing = 0
-        self.problem = ""
+        self.problem = ""  # why the replay cannot continue; "" if it reached the end of the file
 
     @property
     def wall_ns(self) -> int:
@@ -52,7 +56,7 @@ class Player:
         return self.film.opening.wall_ns + at - self.film.opening.at
 
     def steps(self, until_ns: int | None = None) -> Iterator[ReplayedEvent]:
-        """Play all events up to that moment by the node's clock."""
+        """Replay all events up to `until_ns` by the node's clock, and yield each."""
         try:
             for moment in self._moments():
                 if until_ns is not None and self._wall_ns(moment.at) > until_ns:
@@ -69,7 +73,7 @@ class Player:
                 yield ReplayedEvent(self.wall_ns, event, effects)
         except (RecordingError, moments.MomentError) as error:
             self.problem = f"{self.film.name} can be read up to here only: {error}"
-        except Exception as error:  # the state of another release, or of a stranger
+        except Exception as error:  # the state comes from another release or an untrusted source
             why = f"{type(error).__name__}: {str(error)[:200]}"
             self.problem = (
                 f"this release cannot play {self.film.name} from here on ({why}): use the one that has recorded it"

@@ -1,8 +1,9 @@
-"""Finds recordings, and the same moment in those of several nodes.
+"""Finds recordings of the managers' inputs, and aligns those of several nodes in time.
 
-They are in a report (a directory or an archive), in a node's state directory, or in a directory of such files.
+Recordings can be in a report (a directory or an archive), in a node's state directory, or in any directory of recording
+files.
 
-A report may come from a stranger: an archive is never unpacked, only read, and only so much of it.
+A report may come from an untrusted source, so an archive is never extracted. It is only read, within size limits.
 """
 
 from __future__ import annotations
@@ -24,8 +25,8 @@ from quorate.tools.failure import CommandFailed, Exit
 
 FILE_BYTES_MAX = 128 * 1024 * 1024
 FILES_MAX = 10_000  # in an archive
-UNPACKED_MAX = 16 * 1024 * 1024 * 1024  # of an archive, whatever is in it
-HELD_MAX = 1024 * 1024 * 1024  # of recordings
+UNPACKED_MAX = 16 * 1024 * 1024 * 1024  # the total size of an archive's contents
+HELD_MAX = 1024 * 1024 * 1024  # the total size of the recordings kept in memory
 
 
 class Film(msgspec.Struct, frozen=True):
@@ -37,10 +38,11 @@ class Film(msgspec.Struct, frozen=True):
 
 
 class FoundRecordings(msgspec.Struct):
-    """The recordings that were found. `films`: by node, in the order of time. `problems`: files that cannot be used, and why."""
+    """The recordings that were found."""
 
+    # the segments of each node, in chronological order
     films: dict[str, list[Film]] = msgspec.field(default_factory=dict)
-    problems: list[str] = msgspec.field(default_factory=list)
+    problems: list[str] = msgspec.field(default_factory=list)  # files that cannot be used, with the reason
 
     def add(self, name: str, data: bytes) -> None:
         try:
@@ -52,7 +54,7 @@ class FoundRecordings(msgspec.Struct):
 
 
 def find(path: Path) -> FoundRecordings:
-    """Find the recordings in a report or a directory. Raises CommandFailed when there is none, with the first reason."""
+    """Find the recordings in a report or a directory. Raises CommandFailed, with the first reason, if there is none."""
     found = FoundRecordings()
     try:
         if path.is_dir():
@@ -77,7 +79,7 @@ def find(path: Path) -> FoundRecordings:
 def _in_directory(path: Path, found: FoundRecordings) -> None:
     for pattern in ("*.rec", f"{DIRECTORY}/*.rec", f"*/{DIRECTORY}/*.rec"):
         for file in sorted(path.glob(pattern)):
-            if file.is_file():  # a pipe would be waited for
+            if file.is_file():  # opening a pipe would block
                 with open(file, "rb") as opened_file:
                     found.add(str(file.relative_to(path)), opened_file.read(FILE_BYTES_MAX))
 
@@ -99,23 +101,23 @@ def _in_archive(path: Path, found: FoundRecordings) -> None:
                 found.add("/".join(parts[-3:]), data)
 
 
-# Brings the recordings of several nodes to the same moment, though their clocks differ.
-# The nodes hear the cluster's messages in one order, and each message at about the same time. So a message that two nodes have recorded
-# says how far their clocks are apart. Where there is none, the clocks are believed.
+# Align the recordings of several nodes although their clocks differ. All nodes receive the cluster's messages in the
+# same order, and each message at about the same time. A message that two nodes have recorded therefore gives the offset
+# between their clocks. If there is no such message, the clocks are trusted.
 
 
-LOOKED_THROUGH = 4  # files of a node, those next to the moment
+LOOKED_THROUGH = 4  # how many of a node's segments nearest to the moment are searched
 Heard = Mapping[tuple[ViewId, int, int], int]
 """Messages of the cluster, and when a node heard them by its clock."""
 
 
 def covering(films: Sequence[Film], at_ns: int) -> Film | None:
-    """The last one that begins before that moment."""
+    """Return the last segment that begins at or before that moment, or None."""
     return next((film for film in reversed(films) if film.opening.wall_ns <= at_ns), None)
 
 
 def moments_of(film: Film) -> Iterator[tuple[int, moments.RecordedEvent]]:
-    """The events of a file, each with its time by the node's clock. What stands behind a damage does not count."""
+    """Yield the events of a segment, each with its time by the node's clock. Stop at the first corruption."""
     start = film.opening
     try:
         for frame in opened(film.data)[1]:
@@ -126,11 +128,12 @@ def moments_of(film: Film) -> Iterator[tuple[int, moments.RecordedEvent]]:
 
 
 def ends_ns(film: Film) -> int:
-    """The time of a file's last event, by the node's clock."""
+    """Return the time of a segment's last event, by the node's clock."""
     return max((at for at, _ in moments_of(film)), default=film.opening.wall_ns)
 
 
 def messages(film: Film) -> Heard:
+    """Return when each cluster message in the segment was delivered, by (view, sender, checksum)."""
     found: dict[tuple[ViewId, int, int], int] = {}
     for at, moment in moments_of(film):
         try:
@@ -143,7 +146,10 @@ def messages(film: Film) -> Heard:
 
 
 def ahead_ns(heard: Heard, films: Sequence[Film], at_ns: int) -> int:
-    """How far the clock of the node of `films` is ahead of the one by which `heard` was written, by the message next to that moment."""
+    """Return how far the clock of the node that recorded `segments` is ahead of the clock of `reference`.
+
+    The offset is taken from the common message that is nearest to `at_ns`.
+    """
     for film in sorted(films, key=lambda film: abs(film.opening.wall_ns - at_ns))[:LOOKED_THROUGH]:
         other = messages(film)
         if common := heard.keys() & other.keys():

@@ -1,6 +1,6 @@
-"""Prints what was read from a recording, and reads and writes its moments as people do.
+"""Prints output that is derived from a recording, and parses and formats its times.
 
-It is printed line by line: a stranger may have made the recording, and each step of it takes its time.
+Output is escaped and printed line by line, because the recording may be untrusted and each step of a replay takes time.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.tools.when import parse_time
 
 
 def say(lines: Iterable[str]) -> None:
-    """Print lines, one by one. A failure ends the process with its code, and one sentence."""
+    """Print the lines one by one. On a failure, print its message and exit with its code."""
     try:
         for line in lines:
             click.echo(one_line(line))
@@ -31,11 +31,11 @@ def say(lines: Iterable[str]) -> None:
         os._exit(141)
 
 
-# Moments of a recording as people read and write them, in local time.
+# Times in a recording, formatted and parsed in local time.
 
 
 def clock(wall_ns: int) -> str:
-    """The time of day, to the millisecond."""
+    """Format the time of day, with milliseconds."""
     return f"{time.strftime('%H:%M:%S', time.localtime(in_calendar(wall_ns // SECOND)))}.{wall_ns % SECOND // 1_000_000:03}"
 
 
@@ -44,7 +44,10 @@ def day(wall_ns: int) -> str:
 
 
 def moment(text: str, end_ns: int) -> int:
-    """The end of that second. A time without a day is the last such time before the recording ends. Raises CommandFailed."""
+    """Parse a time, and return the last nanosecond of that second.
+
+    A time without a date means its last occurrence before the recording ends. Raises CommandFailed.
+    """
     end = end_ns // SECOND + 1
     try:
         found = parse_time(text, end)

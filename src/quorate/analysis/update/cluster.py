@@ -1,4 +1,4 @@
-"""The running cluster, as the commands of an update ask it."""
+"""The connection through which the `quorate update` commands query and change the running cluster."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.node_files import read_settings
 
-TRIES = 5  # of a wish that the run overtakes
+TRIES = 5  # attempts for a request that conflicts with a concurrent step of the run
 _AGAIN_SECONDS = 0.3
 
 
 class UpdatedCluster:
-    """The running cluster, as `quorate update` asks and changes it. Every method raises CommandFailed."""
+    """A client of the running cluster for `quorate update`. Every method raises CommandFailed."""
 
     def __init__(self) -> None:
         self.environ = dict(from_process("quorate", sys.argv[1:]).environ)
@@ -68,6 +68,7 @@ class UpdatedCluster:
         return status.updates
 
     def words(self) -> dict[str, OrderResult]:
+        """Return the latest result that the updater of each node has reported."""
         asked = protocol.AttributeQuery(serial=self._connection.next_serial(), name=WORD, node="")
         told = {
             each.node: read_word(each.value) for each in self._connection.ask(asked, protocol.AttributeReply).values
@@ -81,6 +82,7 @@ class UpdatedCluster:
         turns: tuple[Turn, ...] = (),
         options: Options | None = None,
     ) -> None:
+        """Ask the cluster to plan, begin, resume or abandon a run. Retry if the run has advanced in the meantime."""
         for left in reversed(range(TRIES)):
             key = STEP + request_id()
             asked = protocol.UpdateChange(

@@ -1,4 +1,6 @@
-"""The plan of an update: the order of the nodes, the services that are tried, what is unprotected meanwhile, and what is against it."""
+"""Plans a rolling update: the order of the nodes, the services to try on updated nodes, the risks while each node is
+out, and objections.
+"""
 
 from __future__ import annotations
 
@@ -24,21 +26,21 @@ TRIES, AGAIN_SECONDS = 3, 5.0
 
 
 class Risk(msgspec.Struct, frozen=True, kw_only=True):
-    """What is at risk while a node is out. `needed`: the loss of one of these costs the quorum. `alone`: services with one place left."""
+    """What is at risk while a node is out of the cluster."""
 
-    needed: tuple[str, ...] = ()
-    alone: tuple[str, ...] = ()
+    needed: tuple[str, ...] = ()  # nodes whose loss would then cost the quorum
+    alone: tuple[str, ...] = ()  # services that then have only one node left to run on
 
 
 class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
-    """The plan of an update. `turns`: in their order. `objections`: each with its remedy. `guests`: guest nodes, which are left out."""
+    """The plan of an update."""
 
     run: UpdateRun
-    turns: tuple[Turn, ...]
+    turns: tuple[Turn, ...]  # one per node, in order
     surveys: Mapping[str, Survey]
     risks: Mapping[str, Risk]
-    objections: tuple[str, ...]
-    guests: tuple[str, ...] = ()
+    objections: tuple[str, ...]  # reasons not to start, each with its remedy
+    guests: tuple[str, ...] = ()  # guest nodes, which are not updated
 
     @property
     def working(self) -> tuple[Turn, ...]:
@@ -64,8 +66,11 @@ def planned(
 
 
 def _ordered(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], dc: str) -> tuple[Turn, ...]:
-    """Put the nodes' turns in order. Those that serve least come first: a bad package is then met where it harms least. Of equals the DC is
-    the last."""
+    """Sort the nodes' turns.
+
+    The nodes with the fewest services come first, so that a bad package does the least harm. Among equals, the DC comes
+    last.
+    """
     single = [service for service in found if service.is_promotable or not service.is_clone]
     return tuple(
         sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc))
@@ -73,8 +78,11 @@ def _ordered(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], dc: str
 
 
 def _with_trials(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], cib: Cib, now: int) -> tuple[Turn, ...]:
-    """One service of each kind runs on the first patched node that can take it. Otherwise a package that breaks it would reach every node
-    that serves nothing before anybody noticed. A kind is a set of agents. Instances of clones start there by themselves."""
+    """Assign one service of each kind as a trial to the first updated node that can run it.
+
+    Otherwise a package that breaks the service would reach every idle node before anyone noticed. A kind is a set of
+    agents. Clones need no trial, because their instances start on the node anyway.
+    """
     agents = {
         top.id: frozenset((part.agent_class, part.agent_provider, part.agent_type) for part in primitives(top))
         for top in unpack(cib.root, now).resources
@@ -118,11 +126,13 @@ def _risk(
 def lacks(
     environ: Mapping[str, str], status: StatusReply, cib: Cib, node: str | None = None, *, report: Callable[[str], None]
 ) -> Iterator[str]:
-    """What `quorate drill --check` finds that would keep a service from starting: on `node`, or on any. `report` gets a line for each
-    thing that was not checked. Raises CommandFailed."""
+    """Yield what `quorate drill --check` finds that would keep a service from starting, on `node` or on any node.
+
+    `report` is called with a line for each thing that was not checked. Raises CommandFailed.
+    """
     checked = check(environ, status, cib)
     for _ in range(TRIES if node is not None and checked.services else 0):
-        if node not in checked.nodes:  # it has just joined, and its courier may not have yet
+        if node not in checked.nodes:  # it has just joined, and its peer RPC service may not have yet
             time.sleep(AGAIN_SECONDS)
             checked = check(environ, status, cib)
     for reason in checked.unseen:

@@ -1,4 +1,6 @@
-"""What an update will do to the services: the simulator plays the very run, with the recorded times of the agents."""
+"""Predicts what a rolling update will do to the services, by simulating the same run with the agents' recorded
+durations.
+"""
 
 from __future__ import annotations
 
@@ -29,26 +31,27 @@ _MOVING = (UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.RETURNING, Upd
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True):
-    """A predicted move of a service, in `step` of the turn of `node`; "" at the end of the run. `origin` and `target`: where it serves
-    before and after. `allowed_ms`: what the time-outs of its agents allow for the move."""
+    """A predicted move of a service."""
 
-    node: str
+    node: str  # the node whose turn it is; "" at the end of the run
     step: UpdateStep
     service: str
-    origin: tuple[str, ...]
-    target: tuple[str, ...]
-    away_ms: int
-    allowed_ms: int
+    origin: tuple[str, ...]  # the nodes on which it serves before the move
+    target: tuple[str, ...]  # the nodes on which it serves afterwards
+    away_ms: int  # the predicted outage
+    allowed_ms: int  # the longest time that its agents' timeouts allow for the move
 
 
 class Prediction(msgspec.Struct, frozen=True, kw_only=True):
-    """The moves that the simulator predicts for an update. `problem`: why it is not complete."""
+    """The moves that the simulator predicts for an update. `problem` says why the prediction is incomplete, if it is."""
 
     moves: tuple[Move, ...] = ()
     problem: str = ""
 
 
 class _AsPlanned(Doings):
+    """Simulated update tasks that always succeed, and that find packages only on the nodes that have work in the plan."""
+
     def __init__(self, plan: UpdatePlan) -> None:
         self._working = {turn.node for turn in plan.working}
 
@@ -104,7 +107,7 @@ def _run(cluster: ProvedCluster) -> UpdateRun | None:
 
 
 def _asked(cluster: ProvedCluster, request: protocol.Request) -> str:
-    """Why it is refused; "" when it is done."""
+    """Send a request to the simulated cluster. Return why it was refused, or "" if it succeeded."""
     answers: list[protocol.Answer] = []
     cluster.ask(next(iter(cluster.nodes)), request, answers.append)
     end = cluster.world.now + FORM_NS
@@ -120,7 +123,9 @@ def _wish(cluster: ProvedCluster, verb: str, turns: tuple[Turn, ...], options: O
 
 
 def _placed(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
-    """A simulated cluster starts its services anywhere. They are brought to where they really are."""
+    """Move the services to the nodes where they run in the real cluster. Return whether the simulated cluster became
+    idle.
+    """
     constraints = etree.Element("constraints")
     for service in services(inputs.cib, now):
         if len(service.active) == 1 and (service.is_promotable or not service.is_clone):
@@ -142,9 +147,8 @@ def _placed(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
     return True
 
 
-_Places = dict[
-    str, tuple[tuple[str, ...], dict[str, int]]
-]  # by group or clone: where it serves, and how long each part was away so far
+# For each group or clone: the nodes on which it serves, and the outage of each of its primitives so far.
+_Places = dict[str, tuple[tuple[str, ...], dict[str, int]]]
 
 
 def _places(cluster: ProvedCluster) -> _Places:
@@ -159,7 +163,9 @@ def _places(cluster: ProvedCluster) -> _Places:
 
 
 def _allowed_ms(cluster: ProvedCluster, cib: Cib) -> Counter[str]:
-    """What the time-outs allow for a move of each group or clone: all its parts stop and start, one after the other."""
+    """Return the time that the timeouts allow for a move of each group or clone, if all its primitives stop and start
+    in sequence.
+    """
     found: Counter[str] = Counter()
     for name, service in cluster.services.items():
         operations = ("stop", "start", *(("demote", "promote") if service.manner is Manner.PROMOTED else ()))

@@ -1,4 +1,4 @@
-"""The plan and the state of an update as lines for people."""
+"""Formats the plan and the state of a rolling update, as text or as values for JSON."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _INDENT = "   "
 
 
 def of_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
-    """The plan of an update, in lines for people. `prediction` None: nothing was simulated."""
+    """Yield the lines that describe the plan. `prediction` is None if nothing was simulated."""
     options, is_known = plan.run.options, prediction is not None and not prediction.problem
     prediction = prediction or Prediction()
     for number, turn in enumerate(plan.working, 1):

@@ -1,7 +1,7 @@
-"""OPTION=VALUE as people write it, put into a configuration.
+"""Applies the OPTION=VALUE argument of `quorate what-if` to a configuration.
 
-NAME is an option of the cluster, RESOURCE.NAME one of a resource, and RESOURCE.OPERATION.NAME one of its operations. What `quorate set`
-takes is a setting of quorate.toml (`token_ms`, `votes.NODE`, the keys of [quorum]).
+NAME is a cluster option, RESOURCE.NAME is a resource option, and RESOURCE.OPERATION.NAME is an operation option. The
+names `token_ms`, `votes.NODE` and the keys of [quorum] are settings of quorate.toml, as for `quorate set`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _SET = "what-if"
 
 
 class Wish(msgspec.Struct, frozen=True):
-    """`resource` and `operation` are empty where the option is not theirs."""
+    """A requested change of one option. `resource` and `operation` are empty if the option does not belong to one."""
 
     resource: str
     operation: str
@@ -35,7 +35,7 @@ class Wish(msgspec.Struct, frozen=True):
 
 
 class Variant(msgspec.Struct, frozen=True):
-    """Another cluster. `was`: the value that it had; "" where nothing was set."""
+    """The cluster with one option changed. `was` is the previous value, or "" if it was not set."""
 
     option: str
     value: str
@@ -45,7 +45,7 @@ class Variant(msgspec.Struct, frozen=True):
 
 
 def varied(text: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
-    """The cluster with one OPTION=VALUE changed. Raises CommandFailed with one sentence."""
+    """Return the cluster with one OPTION=VALUE applied. Raises CommandFailed."""
     option, equals, value = text.partition("=")
     if not equals or not option or not value:
         raise _wrong(f"{text!r} is no OPTION=VALUE, such as stonith-timeout=90s or pgsql.stop.timeout=40s")
@@ -107,7 +107,7 @@ def _primitive(cib: Cib, name: str) -> etree._Element | None:
 
 
 def former(wish: Wish, cib: Cib) -> str:
-    """What stands there now; "" where nothing does."""
+    """Return the option's current value, or "" if it is not set."""
     if wish.operation:
         found = _operation(cib, wish)
         return "" if found is None else found.get(wish.name) or ""
@@ -124,7 +124,7 @@ def _operation(cib: Cib, wish: Wish) -> etree._Element | None:
 
 
 def changed(wish: Wish, cib: Cib) -> Cib:
-    """Another document."""
+    """Return a copy of the CIB with the change applied."""
     made = cib.copy()
     if wish.operation:
         _set_operation(made, wish)
@@ -152,7 +152,7 @@ def _set_operation(cib: Cib, wish: Wish) -> None:
 
 
 def _set_pair(holder: etree._Element, tag: str, wish: Wish) -> None:
-    """Where it stands already, else in the first set."""
+    """Set the name-value pair where it already exists, or else add it to the first set."""
     for pair in holder.iterfind(f"{tag}/nvpair"):
         if pair.get("name") == wish.name:
             pair.set("value", wish.value)

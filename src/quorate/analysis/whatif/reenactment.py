@@ -1,7 +1,8 @@
-"""Plays the script of an incident in the simulator: the same nodes, services and troubles, with one configuration or another.
+"""Re-enacts the script of an incident in the simulator, with the same nodes, services and faults, under the original or
+another configuration.
 
-Agents and fence devices take as long as they did. Where an action was cut off by its timeout nobody knows how long it would have taken:
-who plays says what is to be assumed.
+Agents and fence devices take as long as they did in the incident. The real duration of an action that timed out is
+unknown, so the caller supplies an assumption.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from quorate.tools.history.incidents.entries import CHANGES, EntryKind, Fact, co
 from .script import Deed, RecordedResult, Script, What
 
 FORM_NS = 180 * SECOND
-AFTER_NS = 900 * SECOND  # so long the cluster may work on it
+AFTER_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
 STEP_NS = 250 * MILLISECOND
 QUIET_NS = 5 * SECOND
 NEVER = 10**9 * SECOND
@@ -43,10 +44,12 @@ Needs = Mapping[Key, int]
 
 
 class CannotPlay(Exception):
-    """The end of a sentence."""
+    """The incident cannot be re-enacted. The message is worded as the end of a sentence."""
 
 
 class _Agents(SimulatedAgents):
+    """Simulated agents that repeat the recorded results and durations."""
+
     def __init__(self, between: Callable[[int, int], int], script: Script, needs: Needs) -> None:
         super().__init__(between)
         self._left = {key: list(results) for key, results in script.results.items()}
@@ -55,7 +58,7 @@ class _Agents(SimulatedAgents):
             (resource, operation): results[-1] for (_, resource, operation), results in known if not results[-1].rc
         }
         self._needs = needs
-        self.sick: set[tuple[str, str]] = set()  # node, primitive; membership only
+        self.sick: set[tuple[str, str]] = set()  # (node, primitive); used only for membership tests
 
     def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
         resource, operation = plain(effect.resource), effect.operation
@@ -72,7 +75,7 @@ class _Agents(SimulatedAgents):
         return SimulatedResult(result.rc, result.took)
 
     def _next(self, key: Key) -> RecordedResult | None:
-        """Each in its turn; the last one stays."""
+        """Return the next recorded result of an action. The last one is repeated."""
         left = self._left.get(key)
         if not left:
             return None
@@ -80,13 +83,14 @@ class _Agents(SimulatedAgents):
 
 
 class _Witness(Observer):
-    """Tells what happens as a recording does."""
+    """Collects the events of the simulation as the same facts that a recording gives."""
 
     def __init__(self, cluster: SimulatedCluster, cib: Cib) -> None:
         self._cluster = cluster
         self._cib = cib.copy()
         self._begun: dict[tuple[str, str], int] = {}
-        self._fenced: set[str] = set()  # requests that every node tells of; membership only
+        # fencing requests seen so far, because every node reports each; used only for membership tests
+        self._fenced: set[str] = set()
         self.facts: list[Fact] = []
         self._configured(with_places=True)
 
@@ -141,7 +145,7 @@ class _Witness(Observer):
 
 
 class _RecordedCluster(SimulatedCluster):
-    """Fence devices know nodes by their names, and act as they did."""
+    """A simulated cluster whose fence devices identify nodes by name, and repeat their recorded results."""
 
     fencing: dict[str, list[tuple[bool, int]]]
 
@@ -155,7 +159,9 @@ class _RecordedCluster(SimulatedCluster):
 
 
 def play(script: Script, needs: Needs, seed: int = 1) -> tuple[Fact, ...]:
-    """All that happens from the beginning of the incident on. Raises CannotPlay when the cluster does not come to its beginning."""
+    """Simulate the incident, and return all facts from its start. Raises ReenactmentError if the initial state cannot
+    be reproduced.
+    """
     world = World(seed)
     nodes = [
         msgspec.structs.replace(script.configuration, node=name, file=None, passed=None)
@@ -189,12 +195,12 @@ def play(script: Script, needs: Needs, seed: int = 1) -> tuple[Fact, ...]:
 
 
 def _boots(cluster: SimulatedCluster) -> bool:
-    """Whether a node is on its way back."""
+    """Return whether a node is off and about to boot."""
     return any(not node.machine.is_on and not node.unplugged for node in cluster.nodes.values())
 
 
 def _bare(cib: Cib) -> bytes:
-    """The CIB without its status, and without what the real nodes have agreed on."""
+    """Return the CIB with simulated agents, without its status and without the stored cluster-wide settings."""
     copy = cib.copy()
     for element in (*copy.status, *copy.configuration.iterfind(f"crm_config/cluster_property_set[@id='{SET}']")):
         parent = element.getparent()
@@ -206,7 +212,7 @@ def _bare(cib: Cib) -> bytes:
 
 
 def _played_by(primitive: etree._Element) -> str:
-    """The agent of `simulation/services` that can do as much."""
+    """Return the agent of `simulation/services` that has the same capabilities."""
     holders = (primitive, *primitive.iterancestors("group", "clone", "master"))
     given = {
         pair.get("name"): pair.get("value") or ""
@@ -219,7 +225,7 @@ def _played_by(primitive: etree._Element) -> str:
 
 
 def _form(cluster: SimulatedCluster, script: Script) -> None:
-    """The services run already when the nodes boot: the cluster finds them where they were."""
+    """Boot the nodes with the services already running, so that the cluster finds them where they were."""
     for node in cluster.nodes.values():
         node.unplugged = node.name not in script.online
     agents = {
@@ -244,7 +250,7 @@ def _form(cluster: SimulatedCluster, script: Script) -> None:
                 f"before it begins, {each.instance} does not run on {each.node} in the simulator, as it did"
             )
     for node in cluster.nodes.values():
-        node.unplugged = True  # who is switched off comes back when the recording says so
+        node.unplugged = True  # a node that is switched off comes back only when the recording says so
 
 
 def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
@@ -253,7 +259,7 @@ def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
         case What.LOST if node is not None:
             PowerCut(node=node.name).inject(cluster)
         case What.BACK if node is not None and node.machine.is_on:
-            node.unplugged = False  # it is fenced later than it was then, and boots after that
+            node.unplugged = False  # it is fenced later than in the real incident, and boots afterwards
         case What.BACK if node is not None:
             node.unplugged = False
             node.boot()
@@ -272,7 +278,7 @@ def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
 
 
 def _change(cluster: SimulatedCluster, change: entries.Change | entries.AttributeUpdate) -> None:
-    """Makes a recorded change again, through any node that can take it."""
+    """Repeat a recorded change, through any node that can accept it."""
     name = next(
         (node.name for node in cluster.nodes.values() if node.manager is not None and node.manager.situation.synced),
         None,

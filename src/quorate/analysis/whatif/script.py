@@ -1,7 +1,7 @@
-"""What befell a cluster in a recorded incident, as a script for the simulated cluster: who was lost when, which service died, what people
-typed, and how long each action took or that it failed.
+"""Extracts a script for the simulator from a recorded incident.
 
-Not in the script: what the cluster did about it. That is what the simulated cluster shows.
+The script has the external events: which node was lost when, which service died, and what operators typed. It also has
+the duration and result of each action. It does not have the cluster's response, because the simulation produces that.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ OCF_NOT_RUNNING = 7
 
 
 class What(enum.Enum):
-    LOST = "lost"  # a machine, without a word
+    LOST = "lost"  # a machine was lost unexpectedly
     BACK = "back"
-    STOPPED = "stopped"  # by a person
-    DIED = "died"  # a service, by itself
-    SICK = "sick"  # a service runs, and its monitor fails
-    CHANGED = "changed"  # the configuration, or an attribute of a node
+    STOPPED = "stopped"  # an operator stopped the node
+    DIED = "died"  # a service died
+    SICK = "sick"  # a service runs, but its monitor fails
+    CHANGED = "changed"  # the configuration or a node attribute changed
 
 
 class Deed(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that befell the cluster, `after` so many ns from the beginning of the incident."""
+    """An external event, `after` nanoseconds from the start of the incident."""
 
     after: int
     what: What
@@ -45,7 +45,7 @@ class Deed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RecordedResult(msgspec.Struct, frozen=True):
-    """The result of an agent's action. If it `is_cut_off`, nobody knows how long it would have taken."""
+    """The result of an agent's action. If it timed out (`is_cut_off`), its real duration is unknown."""
 
     rc: int
     took: int
@@ -61,25 +61,26 @@ class Runs(msgspec.Struct, frozen=True):
 
 
 class Script(msgspec.Struct, frozen=True, kw_only=True):
-    """`results` by (node, primitive, operation), in order; `fencing` by target: whether it worked, and how long it took."""
+    """Everything that is needed to re-enact an incident."""
 
     configuration: ManagerConfiguration
     cib: Cib
     online: tuple[str, ...]
     running: tuple[Runs, ...]
-    deeds: tuple[Deed, ...]
-    results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]
+    deeds: tuple[Deed, ...]  # the external events
+    results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]  # by (node, primitive, operation), in order
+    # by target: whether each attempt worked, and how long it took
     fencing: dict[str, tuple[tuple[bool, int], ...]]
-    lasts: int
+    lasts: int  # the duration of the incident, in ns
 
     @property
     def cut_off(self) -> tuple[tuple[str, str, str], ...]:
-        """Actions of which nobody knows how long they would have taken."""
+        """Return the actions that timed out, whose real duration is unknown."""
         return tuple(key for key, found in self.results.items() if any(result.is_cut_off for result in found))
 
 
 def script(incident: Incident, before: Manager) -> Script:
-    """The script of an incident. `before` is a member's manager as it was when the incident began."""
+    """Return the script of an incident. `before` is a member's manager in its state at the start of the incident."""
     cib = before.state.cib.copy()
     return Script(
         configuration=before.configuration,
@@ -101,7 +102,11 @@ def _running(cib: Cib) -> Iterator[Runs]:
 
 
 def _deeds(incident: Incident) -> Iterator[Deed]:
-    """A machine is gone a while before anybody notices. One whose processes were only started again has lost nothing."""
+    """Yield the external events of the incident.
+
+    The loss of a machine is dated from when it was last healthy, not from when it was noticed. A node whose processes
+    merely restarted does not count as lost.
+    """
     fenced: set[str] = set()
     ran_on = {fact.node for fact in incident.facts if fact.kind is EntryKind.BACK and not fact.is_booted}
     ran_on &= {fact.node for fact in incident.facts if fact.kind is EntryKind.LOST and fact.is_alive}

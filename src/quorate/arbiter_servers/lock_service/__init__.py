@@ -1,5 +1,7 @@
-"""The lock service `quorate-arbiter`: runs outside the cluster, on one machine, and grants each lock to one holder at a time.
+"""The lock service `quorate-arbiter`. It runs on one machine outside the cluster, and grants each lock to one holder at
+a time.
 
-`core/locks` decides; here are its configuration file, who may ask (`access`), the disk (`store`, `sqlite_store`, `etcd_store`), the one
-queue in which requests are decided and written (`service`), HTTP (`api`, `openapi`) and the command.
+The decisions are made in `core/locks`. This package has the configuration file (`config`), authentication (`access`),
+persistence (`store`, `sqlite_store`, `etcd_store`), the queue in which requests are decided and written (`service`),
+the HTTP API (`api`, `openapi`) and the command (`command`).
 """

@@ -1,6 +1,7 @@
-"""Who may ask: tokens by their hash, and addresses of the plain interface. No input or output.
+"""Authenticate the clients of the lock service: by token hash on the JSON interface, and by address on the plain
+interface.
 
-All hashes are compared, each in constant time, whoever asks.
+This module does no I/O. A token is always compared with all known hashes, each in constant time.
 """
 
 from __future__ import annotations
@@ -22,11 +23,13 @@ def new_token() -> str:
 
 
 class Tokens:
+    """The clients that authenticate with a token."""
+
     def __init__(self, clients: Sequence[TokenClient]) -> None:
         self._clients = [(client.token_sha256.lower(), client) for client in clients]
 
     def client(self, authorization: str) -> TokenClient | None:
-        """Whose the header `Bearer TOKEN` is; None: nobody's."""
+        """Return the client whose token is in the header `Bearer TOKEN`, or None."""
         if not (token := bearer(authorization)):
             return None
         digest = token_hash(token)
@@ -38,11 +41,13 @@ class Tokens:
 
 
 class AccessDenied(Exception):
-    """The client may not ask, or must say who it is; the text says which."""
+    """The client is not allowed, or must give its name. The message says which."""
 
 
 def plain_client(clients: Sequence[PlainClient], address: str, name: str) -> PlainClient:
-    """Who asks on the plain interface: by its address, and by `name` where several share it. Raises `AccessDenied`."""
+    """Identify a client of the plain interface by its address, and by `name` if several share it. Raises
+    `AccessDenied`.
+    """
     try:
         asking = ipaddress.ip_address(address)
     except ValueError:

@@ -1,7 +1,8 @@
-"""The HTTP interfaces. That in JSON has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `/metrics`, `/healthz`, `/openapi.json` and `/docs`.
+"""The HTTP interfaces of the lock service: a JSON API, and a plain text one for scripts.
 
-Decided here: what a request must look like, and which HTTP status an outcome is. Bodies are bounded, must arrive in time, and
-hold known keys only. `openapi` describes the same tables.
+The JSON API has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `/metrics`, `/healthz`, `/openapi.json` and `/docs`. This
+module validates requests and maps outcomes to HTTP statuses. A body has a size limit, must arrive in time, and may
+contain only known keys. `openapi` describes the API from the same tables.
 """
 
 from __future__ import annotations
@@ -38,12 +39,14 @@ from .service import LockService, Metrics, Unavailable
 
 BODY_BYTES_MAX = 4_096
 BODY_SECONDS_MAX = 5.0
-RATE_OF_STRANGERS = 5.0  # refused tokens a second from one address, before it is not looked at any more
-RATE_OF_READERS = 10.0  # of pages that need no token
+RATE_OF_STRANGERS = 5.0  # invalid tokens per second from one address before it gets status 429
+RATE_OF_READERS = 10.0  # requests per second from one address to the pages that need no token
 
 
 class HttpRefusal(Exception):
-    """A request was not decided: HTTP status, code and one sentence for the client."""
+    """A request that was rejected before any lock decision, with an HTTP status, an error code and one sentence for the
+    client.
+    """
 
     def __init__(self, status: int, error: str, message: str, retry_after: int = 0) -> None:
         super().__init__(message)
@@ -61,6 +64,8 @@ def json_response(value: object, status: int = 200, headers: dict[str, str] | No
 
 
 class Interface:
+    """The JSON API: routing, authentication, rate limits and validation."""
+
     def __init__(self, configuration: ArbiterConfig, service: LockService, counted: metrics.Metrics) -> None:
         self._configuration = configuration
         self._service = service
@@ -89,7 +94,7 @@ class Interface:
         return [Route("/metrics", self._open(self._page_of_metrics)), Route("/healthz", self._open(self._health))]
 
     def _open(self, handler: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
-        """An endpoint for everybody, but not so often that the locks wait for it."""
+        """Wrap a handler as a public endpoint. It is rate-limited, so that it cannot delay lock requests."""
 
         async def endpoint(request: Request) -> Response:
             address = network_of(request.client.host) if request.client else ""
@@ -105,6 +110,8 @@ class Interface:
     def _guarded(
         self, handler: Callable[[Request, TokenClient], Awaitable[Response]]
     ) -> Callable[[Request], Awaitable[Response]]:
+        """Wrap a handler as an endpoint that needs a token, and turn refusals into responses."""
+
         async def endpoint(request: Request) -> Response:
             try:
                 return await handler(request, self._client_of(request))
@@ -246,8 +253,9 @@ async def _http_error(request: Request, error: Exception) -> Response:
 HANDLERS = {HTTPException: _http_error}
 
 
-# The plain interface over HTTP: `GET /lock`, `/unlock`, `/updatelock`, text answers, clients known by their address.
-# `?client=NAME` says who asks where several share an address; `?lock=NAME` another lock than `default`.
+# The plain interface has `GET /lock`, `/unlock` and `/updatelock` with text responses, and identifies clients by their
+# address. `?client=NAME` names the client if several share an address. `?lock=NAME` selects a lock other than
+# `default`.
 
 
 LOCK_DEFAULT = "default"

@@ -1,7 +1,8 @@
-"""arbiter.toml: what the lock service is told. Every mistake names its line, its key and what to do.
+"""Parse and validate arbiter.toml, the configuration of the lock service. Every error names its line, its key and a
+remedy.
 
-Decided here: the file's shape and what must fit together in it. What the machine has (files that can be read, a state
-directory that can be written) is looked at by `command.check`.
+This module checks the structure of the file and its consistency. `command.check` checks the machine: whether files can
+be read and the state directory can be written.
 """
 
 from __future__ import annotations
@@ -29,32 +30,29 @@ TTL_MS_CEILING = 3_600_000
 NAME = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 HASH = lazy_pattern(r"[0-9a-f]{64}")
 
-Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]  # 0: one that is free, for tests
+Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]  # 0: any free port, for tests
 Milliseconds = Annotated[int, msgspec.Meta(ge=100, le=TTL_MS_CEILING)]
 Rate = Annotated[float, msgspec.Meta(gt=0, le=1_000_000)]
 
 
 class Listen(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Where the service listens. `certificate` and `key`: PEM files. `insecure`: HTTP without TLS on other addresses than the loopback ones
-    too."""
+    """The address at which the service listens."""
 
     address: str = "0.0.0.0"
     port: Port = PORT_DEFAULT
-    certificate: str = ""
-    key: str = ""
-    insecure: bool = False
+    certificate: str = ""  # a PEM file
+    key: str = ""  # a PEM file
+    insecure: bool = False  # allow HTTP without TLS on addresses other than loopback
 
 
 class TokenClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A client that has a token. `token_sha256`: of its token, in hexadecimal digits, as `quorate-arbiter token` prints it. `owners`: in
-    whose name it may ask; empty: its own only. `locks`: patterns (`*`, `?`) of the locks that it may ask for. `rate_per_s`: requests, ten
-    seconds' worth of them may come at once."""
+    """A client that authenticates with a token."""
 
     name: str
-    token_sha256: str
-    owners: tuple[str, ...] = ()
-    locks: tuple[str, ...] = ("*",)
-    rate_per_s: Rate = 50.0
+    token_sha256: str  # the hash of its token in hexadecimal, as `quorate-arbiter token` prints it
+    owners: tuple[str, ...] = ()  # the owners on whose behalf it may act; empty: only its own name
+    locks: tuple[str, ...] = ("*",)  # patterns (`*`, `?`) of the locks that it may request
+    rate_per_s: Rate = 50.0  # requests per second, with bursts of up to ten seconds' worth
 
     def may_speak_for(self, owner: str) -> bool:
         return owner in self.owners if self.owners else owner == self.name
@@ -64,11 +62,13 @@ class TokenClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
 
 
 class PlainClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A client of the plain interface, known by its address. `address`: one, or a network. Where several share one, each says its name:
-    `/lock?client=NAME`."""
+    """A client of the plain interface, which is identified by its address.
+
+    If several clients share an address, each gives its name: `/lock?client=NAME`.
+    """
 
     name: str
-    address: str
+    address: str  # one address or a network
 
     @property
     def network(self) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
@@ -76,32 +76,33 @@ class PlainClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
 
 
 class Plain(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The interface of small scripts. `lease_ms`: after so long without an update another may take the lock."""
+    """The settings of the plain interface for small scripts."""
 
     address: str = "0.0.0.0"
     port: Port = PLAIN_PORT_DEFAULT
+    # another client may take the lock after this long without an update
     lease_ms: Milliseconds = locks.LEASE_MS_DEFAULT
     rate_per_s: Rate = 20.0
     clients: tuple[PlainClient, ...] = ()
 
 
 class Etcd(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """How the service reaches etcd. `endpoints`: http or https URLs. `authority`: PEM file of who signed their certificates. `certificate`,
-    `key`: our own. `password_file`: the user's password, as one line. `compact`: have etcd forget values that are older than some
-    minutes."""
+    """The settings of the connection to etcd."""
 
-    endpoints: tuple[str, ...] = ("http://127.0.0.1:2379",)
+    endpoints: tuple[str, ...] = ("http://127.0.0.1:2379",)  # http or https URLs
     prefix: str = "/quorate/arbiter/"
-    authority: str = ""
-    certificate: str = ""
+    authority: str = ""  # the PEM file of the CA that signed the endpoints' certificates
+    certificate: str = ""  # the client certificate of this service; `key` is its key
     key: str = ""
     user: str = ""
-    password_file: str = ""
-    compact: bool = True
+    password_file: str = ""  # a file with the user's password on one line
+    compact: bool = True  # make etcd discard revisions that are older than a few minutes
     timeout_ms: Annotated[int, msgspec.Meta(ge=100, le=30_000)] = 2_000
 
 
 class ArbiterConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The contents of arbiter.toml."""
+
     store: Literal["sqlite", "etcd"] = "sqlite"
     state_dir: str = STATE_DIR_DEFAULT
     ttl_min_ms: Milliseconds = 1_000
@@ -116,7 +117,7 @@ class ArbiterConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 
 
 def parse(data: bytes, source: str) -> ArbiterConfig:
-    """Read the text of arbiter.toml. Raises `SettingsError` with the mistakes that were found."""
+    """Parse the text of arbiter.toml. Raises `SettingsError` with all errors that were found."""
     remedy = "correct it; `quorate-arbiter init` prints an example"
     return replace(toml_file.read(data, source, ArbiterConfig, _examine, remedy=remedy), source=source)
 
@@ -223,7 +224,10 @@ def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def example(values: dict[str, Any] | None = None) -> str:
-    """A first configuration file; `values`: token_sha256, client, address, state_dir, directory (of certificate and key)."""
+    """Return the text of a first configuration file.
+
+    `values` may set token_sha256, client, address, state_dir and directory (of the certificate and the key).
+    """
     chosen = {"token_sha256": "0" * 64, "client": "n1", "address": "0.0.0.0", "state_dir": STATE_DIR_DEFAULT}
     chosen["directory"] = CONFIG_FILE_DEFAULT.rpartition("/")[0]
     return _EXAMPLE.format(**{**chosen, **(values or {})}, port=PORT_DEFAULT, plain_port=PLAIN_PORT_DEFAULT)

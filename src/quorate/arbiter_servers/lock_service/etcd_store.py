@@ -1,12 +1,15 @@
-"""Locks in etcd 3, through its JSON gateway: durable when a majority of its members has them.
+"""Store the locks in etcd 3 through its JSON gateway. A write is durable when a majority of etcd's members has it.
 
-Whoever starts puts its run's name under `PREFIX/instance`. Each write puts `PREFIX/token`, and is made only if that name is still there
-and the token as the last write has left it. So a second service that starts ends the first; an etcd that is put back from a backup ends
-the service, and is known by its mark (`store.Mark`) at the next start; and what an endpoint does not answer may be asked again at the
-next one: carried out twice, or late, it changes nothing.
+At startup the service writes the name of its run to `PREFIX/instance`. Each write also updates `PREFIX/token`, and
+succeeds only if that name is still there and the token is as the previous write left it. This has three consequences:
+- A second service that starts makes the first one exit.
+- Restoring etcd from a backup makes the service exit, and the next start detects the restore by its marker
+  (`store.Mark`).
+- A request that one endpoint does not answer can be repeated at the next. If it is executed twice or late, it changes
+  nothing.
 
-etcd keeps every former value until it is told to forget it ("compaction"), and takes no more writes when its quota is full. So `tend` has
-it forget what is older than the last `tend`, as Kubernetes does, and tells when the quota comes near.
+etcd keeps every old value until it is compacted, and refuses writes when its quota is full. So `maintain` compacts
+everything that is older than its previous call, as Kubernetes does, and warns when the quota is nearly reached.
 """
 
 from __future__ import annotations
@@ -28,9 +31,9 @@ from quorate.model.untrusted import decode_json
 from .config import Etcd
 from .store import Batch, Contents, RunMark, StoreError
 
-# Requests to etcd 3 through its JSON gateway: which endpoint is asked, as which user, and what its refusals mean.
-# The endpoint in use is asked until it fails, then the next. With a user, etcd wants a token for each request; it forgets tokens (after
-# five idle minutes, or when users change), so a refused one is renewed once.
+# Requests to etcd 3 through its JSON gateway: the choice of the endpoint, authentication, and the meaning of refusals.
+# The current endpoint is used until it fails, and then the next one. With a user, etcd needs a token for each request.
+# It invalidates tokens after five idle minutes or when users change, so a refused token is renewed once.
 
 
 ANSWER_BYTES_MAX = 64 << 20
@@ -46,7 +49,7 @@ _REMEDIES = {
 
 
 class _Refusal(Exception):
-    """etcd has answered, and not done it. The text is etcd's, with what to do."""
+    """etcd has refused a request. The text is etcd's message plus a remedy."""
 
     def __init__(self, status: int, message: str) -> None:
         remedy = next((each for words, each in _REMEDIES.items() if words in message), "")
@@ -55,7 +58,7 @@ class _Refusal(Exception):
 
 
 def _message(data: bytes) -> str:
-    """The gateway's `message` or `error`, else the beginning of what came."""
+    """Return the `message` or `error` of a gateway response, or else the beginning of its body."""
     try:
         found = decode_json(data, dict[str, Any])
         text = str(found.get("message") or found.get("error") or "")
@@ -65,7 +68,9 @@ def _message(data: bytes) -> str:
 
 
 def _password(path: str) -> str:
-    """The password for etcd. It is read for each log-in, so that a new one counts without a restart. Raises `StoreError`."""
+    """Read the password for etcd. It is read for each login, so a new one takes effect without a restart. Raises
+    `StoreError`.
+    """
     try:
         with open(path, "rb") as file:
             data = file.read(PASSWORD_BYTES_MAX + 1)
@@ -81,6 +86,8 @@ def _password(path: str) -> str:
 
 
 class _Gateway:
+    """A client of etcd's JSON gateway that fails over between the endpoints."""
+
     def __init__(self, etcd: Etcd) -> None:
         """Prepare the connection to etcd. Raises `tls.TlsError` and `StoreError`."""
         self._etcd = etcd
@@ -95,7 +102,7 @@ class _Gateway:
         if etcd.user:
             _password(etcd.password_file)
         self._connection: http.client.HTTPConnection | None = None
-        self._turn = 0  # the endpoint in use
+        self._turn = 0  # selects the current endpoint
         self._token = ""
 
     @property
@@ -103,7 +110,7 @@ class _Gateway:
         return self._etcd.endpoints[self._turn % len(self._etcd.endpoints)]
 
     def call(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Call etcd at the endpoint in use, or at the next that answers. Raises `StoreError`."""
+        """Call etcd at the current endpoint, or at the next one that answers. Raises `StoreError`."""
         refused = []
         for _ in range(len(self._etcd.endpoints) + (self._connection is not None)):
             try:
@@ -117,7 +124,7 @@ class _Gateway:
         raise StoreError(f"etcd: {'; '.join(dict.fromkeys(refused))}", is_final=True)
 
     def call_once(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Call etcd at the endpoint in use only. Raises `_Refusal`, and `OSError` when it does not answer as it should."""
+        """Call etcd at the current endpoint only. Raises `_Refusal`, and `OSError` if there is no valid response."""
         try:
             return self._authorized(path, body)
         except (http.client.HTTPException, msgspec.DecodeError) as error:
@@ -172,9 +179,9 @@ class _Gateway:
             self._connection = None
 
 
-OPERATIONS_MAX = 100  # etcd takes 128 in one transaction
-QUOTA_BYTES_DEFAULT = 2 << 30  # etcd's; before 3.6 it does not say which it has
-_LEVELS = (95, 90, 80)  # per cent of the quota; each is told once
+OPERATIONS_MAX = 100  # etcd accepts 128 in one transaction
+QUOTA_BYTES_DEFAULT = 2 << 30  # etcd's default; before 3.6 it does not report its quota
+_LEVELS = (95, 90, 80)  # percent of the quota; each level is reported once
 
 
 class _Row(msgspec.Struct, frozen=True, kw_only=True):
@@ -201,7 +208,7 @@ def _b64(text: str | bytes) -> str:
 
 
 def _row(lock: Lock) -> bytes:
-    """A lock as etcd stores it; empty for one that is forgotten."""
+    """Encode a lock for etcd. A lock without an owner is encoded as empty, which deletes it."""
     if not lock.owner:
         return b""
     return msgspec.json.encode(
@@ -217,15 +224,17 @@ def _row(lock: Lock) -> bytes:
 
 
 class EtcdStore:
+    """The lock store in etcd."""
+
     def __init__(self, etcd: Etcd, *, run_directory: Path | None = None) -> None:
-        """Prepare a store in etcd. `run_directory`: for `RunMark`. Raises `StoreError` and `tls.TlsError`."""
+        """Prepare a store in etcd. `run_directory` is passed to `RunMark`. Raises `StoreError` and `tls.TlsError`."""
         self._etcd = etcd
         self._prefix = etcd.prefix.rstrip("/") + "/"
         self._mark = RunMark(run_directory)
-        self._revision = 0  # etcd's, at the last write
+        self._revision = 0  # etcd's revision at the last write
         self._gateway = _Gateway(etcd)
         self._call = self._gateway.call
-        self._tended = 0  # the revision at the last `tend`
+        self._tended = 0  # the revision at the last call of `maintain`
 
     def load(self) -> Contents:
         former, revision = self._read("instance").get("instance", (b"", 0))
@@ -266,7 +275,7 @@ class EtcdStore:
         self._mark.write(self._revision)
 
     def _write(self, puts: dict[str, bytes], last_token: int) -> None:
-        """Write values in one transaction, if nobody else has written. Raises `StoreError`."""
+        """Write values in one transaction, unless another service has written meanwhile. Raises `StoreError`."""
         run = self._mark.run.encode()
         compare = [
             {"key": self._key("instance"), "target": "VALUE", "value": _b64(run)},
@@ -282,7 +291,7 @@ class EtcdStore:
         holder, taken_at = instance.get("instance", (b"", 0))
         _, written_at = token.get("token", (b"", 0))
         if holder == run and written_at > self._revision:
-            self._revision = written_at  # it was carried out when it was asked first
+            self._revision = written_at  # an earlier attempt of this request has succeeded
         elif holder != run and taken_at > self._revision:
             raise StoreError(
                 f"etcd: another service has started on {self._prefix}; this one ends, and is not to be started again: one service "
@@ -305,11 +314,11 @@ class EtcdStore:
         return {"request_put": {"key": self._key(name), "value": _b64(value)}}
 
     def _read(self, name: str, to: str = "") -> dict[str, tuple[bytes, int]]:
-        """One key, or all from there `to` another. Raises `StoreError`."""
+        """Read one key, or the range from `name` up to `to`. Raises `StoreError`."""
         return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(to)}))
 
     def _entries(self, found: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
-        """Values by name, each with the revision in which it was written."""
+        """Return the values of a range response by name, each with the revision in which it was written."""
         return {
             base64.b64decode(entry["key"]).decode().removeprefix(self._prefix): (
                 base64.b64decode(entry.get("value", "")),
@@ -319,8 +328,10 @@ class EtcdStore:
         }
 
     def tend(self) -> tuple[str, ...]:
-        """Compact etcd, and look how full it is. Never fails: what it could not do is in what it tells, and the locks do not depend on
-        it."""
+        """Compact etcd, check how full it is, and return any warnings.
+
+        This never raises. Failures are returned as warnings, and the locks do not depend on it.
+        """
         found = []
         if self._etcd.compact and self._tended and self._revision > self._tended:
             found.append(self._compact(self._tended))
@@ -332,7 +343,7 @@ class EtcdStore:
         try:
             self._gateway.call_once("/v3/kv/compaction", {"revision": str(revision)})
         except _Refusal as error:
-            if "has been compacted" in error.message:  # by another, or by etcd itself
+            if "has been compacted" in error.message:  # by another client, or by etcd itself
                 return ""
             return (
                 f"etcd: does not forget old values for this service ({error.message}), so it fills up; start it with "

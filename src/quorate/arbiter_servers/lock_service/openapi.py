@@ -1,5 +1,6 @@
-"""What the JSON interface takes and answers, and its description: as OpenAPI 3.1, and as a page for people that loads nothing from
-elsewhere."""
+"""The request and response types of the lock service's JSON API, and its description as OpenAPI 3.1 and as a
+self-contained HTML page.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +14,10 @@ from quorate.core.locks import LockOutcome
 
 from .config import ArbiterConfig
 
-# What the JSON interface takes and answers.
+# The requests and responses of the JSON API.
 
 
-SMALL = msgspec.Meta(ge=0, le=2**53 - 1)  # what every JSON reader keeps whole
+SMALL = msgspec.Meta(ge=0, le=2**53 - 1)  # the integers that every JSON parser represents exactly
 
 STATUS = {
     LockOutcome.GRANTED: 200,
@@ -41,8 +42,13 @@ MESSAGES = {
 
 
 class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The body. `owner`: default the client's name. `ttl_ms`: to acquire and renew. `token`: to renew and release; to acquire, of the
-    lease that you still have by your own clock, if there is one."""
+    """The body of a lock request.
+
+    `owner` defaults to the client's name.
+    `ttl_ms` is needed to acquire and to renew.
+    `token` is needed to renew and to release. To acquire, send the token of the lease that you still hold by your own
+    clock, if there is one.
+    """
 
     operation: Literal["acquire", "renew", "release", "look"]
     owner: Annotated[str, msgspec.Meta(max_length=64)] = ""
@@ -53,8 +59,12 @@ class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer. `owner`, `token`, `epoch`, `lineage`: as recorded. `expires_in_ms`: of the lease that is out.
-    `wait_ms`: after what time asking again may help; 0: unknown."""
+    """The response to a lock request.
+
+    `owner`, `token`, `epoch` and `lineage` are the recorded values.
+    `expires_in_ms` is the remaining time of the current lease.
+    `wait_ms` is the time after which a retry may succeed; 0 means unknown.
+    """
 
     outcome: str
     lock: str
@@ -68,12 +78,16 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Mistaken(msgspec.Struct, frozen=True, kw_only=True):
+    """An error response, with a code in `error` and an explanation in `message`."""
+
     error: str
     message: str
 
 
 class Unserved(Mistaken, frozen=True, kw_only=True):
-    """The service cannot do it at present. Where there is no room for another lock, it has all fields of `Told` too."""
+    """The service cannot handle the request now. If there is no room for another lock, the response also has all fields
+    of `Told`.
+    """
 
     outcome: str | msgspec.UnsetType = msgspec.UNSET
     lock: str | msgspec.UnsetType = msgspec.UNSET
@@ -96,6 +110,7 @@ REFUSALS = {
 
 
 def description(configuration: ArbiterConfig) -> dict[str, Any]:
+    """Return the OpenAPI document."""
     _, schemas = msgspec.json.schema_components(
         (Ask, Told, Mistaken, Unserved), ref_template="#/components/schemas/{name}"
     )
@@ -153,7 +168,7 @@ def _responses() -> dict[str, Any]:
 
 
 def _refusals(*codes: str, no_room: str = "") -> dict[str, Any]:
-    """The refusals with these codes, and those that every request can meet."""
+    """Return the error responses with these status codes, plus those that any request can get."""
     unserved = "unavailable: ask again after a second" + (f"; full: {no_room}" if no_room else "")
     return {code: _response(REFUSALS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
         "503": _response(unserved, "Unserved"),
@@ -169,6 +184,7 @@ def _response(text: str, schema: str) -> dict[str, Any]:
 
 
 def page(configuration: ArbiterConfig) -> str:
+    """Render the API description as an HTML page."""
     described = description(configuration)
     rows = []
     for path, methods in described["paths"].items():

@@ -1,4 +1,6 @@
-"""The process: listens, serves both interfaces from one loop, ends in order by a signal or because the store has failed."""
+"""The process of the lock service. It serves both HTTP interfaces from one event loop, and exits cleanly on a signal or
+a store failure.
+"""
 
 from __future__ import annotations
 
@@ -26,11 +28,14 @@ from .config import ArbiterConfig, Listen
 from .service import LockService, Metrics
 from .store import Store, StoreError, run_directory
 
-# What the lock service and the witness need of their machine, for the trial before they are confined (`host/confinement`).
+# What the lock service and the witness need on their machine. It is tested before they are confined
+# (`host/confinement`).
 
 
 def needs(configuration: ArbiterConfig, run: Path | None) -> Iterator[Need]:
-    """The files and directories that the confined service needs. Certificates and passwords are read again when they are renewed."""
+    """Yield the files and directories that the confined service needs. Certificates and passwords are read again when
+    they are renewed.
+    """
     files = [configuration.listen.certificate, configuration.listen.key]
     if configuration.store == "etcd":
         etcd = configuration.etcd
@@ -42,19 +47,19 @@ def needs(configuration: ArbiterConfig, run: Path | None) -> Iterator[Need]:
         yield Need("store", str(run))
 
 
-EXIT_TAKEN = 108  # Pacemaker's "exists already"; systemd does not start the service again then
+EXIT_TAKEN = 108  # Pacemaker's "already exists"; systemd does not restart the service then
 _PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6}
 
 
 def say(severity: str, text: str) -> None:
-    """One line on standard error, with the priority in front where systemd's journal reads it."""
+    """Write one line to standard error, with a priority prefix if the systemd journal reads it."""
     head = f"<{_PRIORITY[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
     sys.stderr.write(f"{head}{one_line(text)}\n")
     sys.stderr.flush()
 
 
 def open_store(configuration: ArbiterConfig) -> Store:
-    """Open the store that is configured. Raises `StoreError`."""
+    """Open the configured store. Raises `StoreError`."""
     if configuration.store == "etcd":
         from .etcd_store import EtcdStore
 
@@ -65,7 +70,10 @@ def open_store(configuration: ArbiterConfig) -> Store:
 
 
 def server_context(listen: Listen) -> ssl.SSLContext | None:
-    """The TLS context of the server; None without a certificate. Raises `tls.TlsError`, one sentence with the file and the remedy."""
+    """Return the server's TLS context, or None if there is no certificate.
+
+    Raises `tls.TlsError` with one sentence that names the file and the remedy.
+    """
     return tls.server_context(listen.certificate, listen.key) if listen.certificate else None
 
 
@@ -75,7 +83,7 @@ def http_server(application: Starlette, configuration: ArbiterConfig, context: s
 
 
 def confine(role: str, configuration: ArbiterConfig) -> None:
-    """Enter the confinement. Called when the sockets and the store are open, and before the first thread."""
+    """Enter the confinement. Call this when the sockets and the store are open, and before the first thread starts."""
     if told := confinement.enter(role, needs(configuration, run_directory())):
         say("warning", told)
 
@@ -86,8 +94,11 @@ async def serve(
     *,
     is_confined: bool = False,
 ) -> int:
-    """Serve until SIGTERM or SIGINT (0), or until it must end (1, or `EXIT_TAKEN`). `started`: told the addresses, by interface, once it
-    listens. Raises `StoreError`, `OSError` and `tls.TlsError` when it cannot start."""
+    """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1 or `EXIT_TAKEN`).
+
+    `on_started` receives the addresses by interface once the service listens. Raises `StoreError`, `OSError` and
+    `tls.TlsError` if it cannot start.
+    """
     context = server_context(configuration.listen)
     most = configuration.connections_max
     sockets = {"json": bind(configuration.listen.address, configuration.listen.port, most)}

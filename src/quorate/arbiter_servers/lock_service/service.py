@@ -1,8 +1,11 @@
-"""The one queue in which requests are decided and made durable before they are answered.
+"""The single queue in which lock requests are decided and made durable before they are answered.
 
-Whoever asks while a batch is being written waits for the next one; that batch is decided at once, written by one transaction in
-a thread of its own, and only then answered, refusals too: no answer rests on what a crash could undo. A batch that
-cannot be written is undone and answered `Unavailable`; where the disk's contents are in doubt the service ends.
+A request that arrives while a batch is being written waits for the next batch. A batch is decided at once, written in
+one transaction by a separate thread, and only then answered. That includes refusals, so no answer depends on something
+that a crash could undo.
+
+A batch that cannot be written is rolled back and answered with `Unavailable`. If the contents of the disk are in doubt,
+the service exits.
 """
 
 from __future__ import annotations
@@ -21,11 +24,12 @@ from quorate.host import clock
 from .config import ArbiterConfig
 from .store import Batch, Store, StoreError
 
-# What /metrics shows. No label holds what a client can choose.
+# The metrics of /metrics. No label holds a value that a client can choose.
 
 
 CONTENT_TYPE = (
-    "text/plain; version=0.0.4; charset=utf-8"  # of `generate_latest`; the package has a name for it since 0.23 only
+    # the type of `generate_latest`; the package exports a name for it only since 0.23
+    "text/plain; version=0.0.4; charset=utf-8"
 )
 
 
@@ -79,16 +83,19 @@ T = TypeVar("T")
 
 
 class Unavailable(Exception):
-    """A request was not decided, or decided and not written: nothing was granted. The text is for the client."""
+    """A request was not decided, or its result was not written, so nothing was granted. The text is for the client."""
 
 
 class LockService:
-    """Decides requests for locks, and stores the results before it answers. `failed`: set with the reason when the service must end."""
+    """Decides lock requests, and stores the results before it answers.
+
+    `failed` is completed with the error when the service must exit.
+    """
 
     def __init__(
         self, store: Store, configuration: ArbiterConfig, metrics: Metrics, *, now: Callable[[], int] = clock.now
     ) -> None:
-        """Reads the store. Raises `StoreError`."""
+        """Load the locks from the store. Raises `StoreError`."""
         contents = store.load()
         at = now()
         plain_ms = configuration.plain.lease_ms if configuration.plain else locks.LEASE_MS_DEFAULT
@@ -128,9 +135,11 @@ class LockService:
         )
 
     def left_ms(self, reply: LockReply) -> int:
+        """Return the remaining time of the reply's lease."""
         return max(0, (reply.lock.expires_at - self._now()) // NS_PER_MS) if reply.lock.lease_ms else 0
 
     def settling_ms(self) -> int:
+        """Return the time until new leases are granted. Until then, leases from before the start may still be valid."""
         end = max(self.table.settled_at, self.plain_table.settled_at)
         return max(0, -(-(end - self._now()) // NS_PER_MS))
 
@@ -151,7 +160,7 @@ class LockService:
             answer = step()
 
             def finish(error: StoreError | None) -> None:
-                if waiter.done():  # who asked has gone away
+                if waiter.done():  # the requester has gone away
                     return
                 if error is None:
                     waiter.set_result(answer)
@@ -165,7 +174,7 @@ class LockService:
         return await waiter
 
     async def run(self) -> None:
-        """Work off the requests until cancelled, or until the store has failed for good."""
+        """Process the requests until cancelled, or until the store has failed permanently."""
         while not self.failed.done():
             await self._wake.wait()
             self._wake.clear()
@@ -209,7 +218,10 @@ class LockService:
         return None
 
     async def tend(self, say: Callable[[str], None]) -> None:
-        """Tend the store until cancelled. What threatens the store is said when it begins, and again when it has been fine in between."""
+        """Maintain the store until cancelled.
+
+        Each warning is passed to `warn` when it first appears, and again if it had cleared in between.
+        """
         told: tuple[str, ...] = ()
         while True:
             found = await asyncio.get_running_loop().run_in_executor(self._thread, self._store.tend)

@@ -1,8 +1,11 @@
-"""Locks in one SQLite file: write-ahead log, a sync for each batch, one process at a time.
+"""Store the locks in one SQLite file, with a write-ahead log, one sync per batch, and one process at a time.
 
-At each start tokens go on from the wall clock's milliseconds at least: neither a lost file nor one that was put back from a backup
-makes them go back. Such an old file is known by its mark (`store.Mark`): the run of the service that wrote it, and how many batches. It
-counts as new, as every file does after a boot, and nothing is granted until the longest lease may have run out.
+At each start, fencing tokens continue from at least the wall clock in milliseconds. So they do not go backwards even if
+the file is lost or restored from a backup.
+
+A restored file is detected by its marker (`store.Mark`): the run of the service that wrote it, and the number of
+batches. It counts as new, as every file does after a boot, and nothing is granted until the longest lease may have
+expired.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from .store import Batch, Contents, RunMark, StoreError
 
 FILE = "locks.sqlite"
 VERSION = 1
-ROOM_BYTES = 64 << 20  # less free room is told
+ROOM_BYTES = 64 << 20  # warn if less disk space is free
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
     space TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, token INTEGER NOT NULL, lease_ms INTEGER NOT NULL,
@@ -32,9 +35,17 @@ _LOCKS, _PLAIN = "locks", "plain"
 
 
 class SqliteStore:
+    """The lock store in SQLite."""
+
     def __init__(self, directory: Path, *, is_first: bool = False, run_directory: Path | None = None) -> None:
-        """Open the store's file. `is_first`: the file is made for a service that has never run, so that nothing can be out if it runs in
-        this boot. `run_directory`: for `RunMark`. Raises `StoreError` with the remedy when the file cannot be used."""
+        """Open the store's file.
+
+        `is_first` says that the file is created for a service that has never run, so no lease can be outstanding if it
+        starts in this boot.
+        `run_directory` is passed to `RunMark`.
+
+        Raises `StoreError` with a remedy if the file cannot be used.
+        """
         self._path = directory / FILE
         try:
             directories.make(directory, 0o750)
@@ -69,7 +80,7 @@ class SqliteStore:
         verdict = run("PRAGMA quick_check(1)").fetchone()[0]
         if verdict != "ok":
             raise StoreError(self._damaged(verdict), is_final=True)
-        run("BEGIN EXCLUSIVE")  # from here on the file is this process's
+        run("BEGIN EXCLUSIVE")  # from here on this process owns the file
         for statement in _SCHEMA.split(";"):
             run(statement)
         run(f"PRAGMA user_version = {VERSION}")
@@ -148,7 +159,7 @@ class SqliteStore:
                 if self._connection.in_transaction:
                     self._connection.execute("ROLLBACK")
             except sqlite3.Error:
-                is_full = False  # what is on the disk is not known any more
+                is_full = False  # the state of the disk is unknown now
             remedy = "make room on the disk" if is_full else "look at the disk; the service ends"
             raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_final=not is_full) from None
         self._mark.write(self._batches)
@@ -157,7 +168,7 @@ class SqliteStore:
         try:
             room = os.statvfs(self._path.parent)
         except OSError:
-            return ()  # the next write tells
+            return ()  # the next write will report the problem
         if room.f_bavail * room.f_frsize >= ROOM_BYTES:
             return ()
         return (

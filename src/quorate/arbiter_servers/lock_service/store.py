@@ -1,5 +1,7 @@
-"""What the lock service needs of a disk: read everything once, then write changes durably, one batch after the other; and the mark by
-which a store that was put back from a backup is known."""
+"""The storage interface of the lock service: read everything once, then write changes durably, one batch at a time.
+
+This module also has the marker that detects a store that was restored from a backup.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +18,12 @@ from quorate.host import clock
 
 
 class StoreError(Exception):
-    """A batch was not written, or may not have been; one sentence. `is_final`: the service must end, since what is on the disk
-    is no longer known (a failed fsync), or belongs to another. `is_taken`: another service has started on it, and goes on."""
+    """A batch was not written, or may not have been. The text is one sentence.
+
+    `is_final`: the service must exit, because the state of the disk is unknown (a failed fsync) or belongs to another
+    service.
+    `is_taken`: another service has started on the same store, and continues to use it.
+    """
 
     def __init__(self, text: str, *, is_final: bool, is_taken: bool = False) -> None:
         super().__init__(text)
@@ -26,50 +32,60 @@ class StoreError(Exception):
 
 
 class Contents(msgspec.Struct, frozen=True, kw_only=True):
-    """What a store holds. `locks` and `plain_locks` without instants. `is_new`: made in the place of one that is gone, or perhaps an old
-    one that was put back, and no service has settled on it yet: it may lack leases that are out."""
+    """The contents of a store. The locks have no expiry times."""
 
     locks: tuple[Lock, ...]
     plain_locks: tuple[Lock, ...]
     last_token: int
+    # The store replaces a lost one or may be a restored one, and no service has waited out the old leases yet. So it
+    # may lack leases that are still valid.
     is_new: bool
 
 
 class Batch(msgspec.Struct, frozen=True, kw_only=True):
-    """Locks as they are now; one without an owner is to be forgotten."""
+    """The current state of the changed locks. A lock without an owner is to be deleted."""
 
     locks: Sequence[Lock]
     plain_locks: Sequence[Lock]
     last_token: int
-    is_settled: bool  # what may have been out before the start has run out
+    is_settled: bool  # all leases from before the start have expired
 
 
 class Store(Protocol):
-    """Where locks are kept. Called from one thread at a time, never the event loop's."""
+    """The persistent storage of the locks. It is called from one thread at a time, and never from the event loop's
+    thread.
+    """
 
     def load(self) -> Contents: ...
 
     def write(self, batch: Batch) -> None:
-        """Write a batch. Returns when all of it is durable. Raises `StoreError`."""
+        """Write a batch, and return when all of it is durable. Raises `StoreError`."""
 
     def tend(self) -> tuple[str, ...]:
-        """Look after the store, and return what threatens it, one sentence each. Called every few minutes."""
+        """Maintain the store, and return warnings of one sentence each. This is called every few minutes."""
 
     def close(self) -> None: ...
 
 
 class RunMark:
-    """Which run of the service has written the store last, and how far it has come: in a directory that is in no backup and that
-    a boot empties. A store of another run, or behind that, is an old one and does not know what was granted since. It is written
-    before anybody hears of what is in the store."""
+    """A marker of which run of the service last wrote the store, and how far it got.
+
+    It is kept in a directory that is not backed up and that a boot empties. A store from another run, or one that is
+    behind the marker, is stale and does not know what was granted since. The marker is written before any client learns
+    of what is in the store.
+    """
 
     def __init__(self, directory: Path | None) -> None:
-        """Prepare the mark of a new run. `directory` None: there is no such directory; every store counts as an old one."""
+        """Prepare the marker of a new run. If `directory` is None, there is no such directory, and every store counts
+        as stale.
+        """
         self.run = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 
     def fits(self, run: str, count: int) -> bool:
-        """Whether a store that names this run, and has come so far, is as it was left. Before the first run it names the boot."""
+        """Return whether a store with this run and this count is as it was left. Before the first run, the store names
+        the boot instead.
+        """
         if self._path is None:
             return False
         try:
@@ -81,13 +97,14 @@ class RunMark:
             return False
 
     def write(self, count: int) -> None:
-        """Write the mark. Raises `StoreError`."""
+        """Write the marker. Raises `StoreError`."""
         if self._path is None:
             return
         try:
             descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
             try:
-                os.write(descriptor, f"{self.run} {count:020}\n".encode())  # as long as the former, so never half of it
+                # the length is constant, so the old marker is overwritten completely
+                os.write(descriptor, f"{self.run} {count:020}\n".encode())
             finally:
                 os.close(descriptor)
         except OSError as error:
@@ -95,6 +112,6 @@ class RunMark:
 
 
 def run_directory() -> Path | None:
-    """What systemd has given this service; None when something else runs it."""
+    """Return the runtime directory that systemd has given this service, or None if it does not run under systemd."""
     given = os.environ.get("RUNTIME_DIRECTORY", "")
     return Path(given) if given else None

@@ -1,7 +1,10 @@
-"""The third-party witness `quorate-witness`: each node writes its state to it, it grants to one side at a time, and it holds
-the power switches.
+"""The witness `quorate-witness`, a third party that decides a split of a cluster.
 
-The grant is a lock of the lock service (same table, same store, same rules after a restart); `core/witness` decides who may
-take it and whose power is cut. HTTP/JSON over TLS, a token for each node. `config` the file, `api` the interface,
-`power` the fence agents, `record` what was done, `server` the process, `command` the command.
+Each node reports its state to it. It gives its grant to one partition at a time, and it controls the fence devices.
+
+The grant is a lock of the lock service, with the same table, store and rules after a restart. `core/witness` decides
+who may take it and which node is powered off. Nodes use HTTP/JSON over TLS, with one token per node.
+
+The modules are `config` (the configuration file), `api` (the HTTP interface), `power` (the fence agents), `record` (the
+audit log), `server` (the process) and `command` (the command line).
 """

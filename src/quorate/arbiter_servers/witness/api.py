@@ -1,10 +1,13 @@
-"""The witness's interface for nodes: HTTP/JSON, a token for each node, guards and limits as the lock service's.
+"""The witness's HTTP/JSON interface for nodes. It has one token per node, and the same checks and limits as the lock
+service.
 
-| Request | What |
+The witness decides a split: it gives its grant (a lock) to one partition, and "cuts" the power of the other nodes.
+
+| Request | Purpose |
 |---|---|
-| `POST /v1/clusters/NAME/state` | a node writes its state |
-| `POST /v1/clusters/NAME/grant` | acquire, renew, release, look: for the side of the node that asks |
-| `POST /v1/clusters/NAME/power` | a node has another's power cut, given or looked at |
+| `POST /v1/clusters/NAME/state` | a node reports its state |
+| `POST /v1/clusters/NAME/grant` | acquire, renew, release or look at the grant for the node's partition |
+| `POST /v1/clusters/NAME/power` | a node has another node powered off or on, or queries its power state |
 | `GET /v1/clusters/NAME` | what the witness knows |
 | `/metrics`, `/healthz` | |
 """
@@ -44,6 +47,8 @@ from .record import AuditLog
 
 POLL_SECONDS = 0.02
 REFUSALS_PER_S = (
+    # The rate at which refusals are recorded per requester and target, so that a node that keeps asking cannot flood
+    # the audit log.
     1 / 60
 )  # that are recorded of one node about another: who asks again and again takes no room from the rest
 NAMES_MAX = 64
@@ -52,7 +57,7 @@ Name = Annotated[str, msgspec.Meta(max_length=64)]
 
 
 class WrittenState(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What a node writes of itself (`core/witness/choice.NodeState`)."""
+    """The state that a node reports about itself (`core/witness/choice.NodeState`)."""
 
     boot_id: Name
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)]
@@ -62,7 +67,7 @@ class WrittenState(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 
 class WitnessRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A node's request to the witness. `members`: the side for which the node asks."""
+    """A node's request for the grant. `members` is the partition for which the node asks."""
 
     operation: Literal["acquire", "renew", "release", "look"]
     members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)] = ()
@@ -73,22 +78,23 @@ class WitnessRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_f
 
 
 class PowerAsk(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A node's request for an action of a fence device."""
+
     action: Literal["off", "on", "reboot", "status", "monitor", "list"]
     target: Name = ""
 
 
 class PowerTold(msgspec.Struct, frozen=True, kw_only=True):
-    """The witness's answer to a request about power. `state`: of `status`, "on", "off" or "unknown". `nodes`: of `list`, those with a
-    switch."""
+    """The witness's response to a power request."""
 
     is_done: bool
     message: str
-    state: str = ""
-    nodes: tuple[str, ...] = ()
+    state: str = ""  # for `status`: "on", "off" or "unknown"
+    nodes: tuple[str, ...] = ()  # for `list`: the nodes that have a fence device
 
 
 class _Court:
-    """One cluster: its file's entry, its machine, the cuts under way, and what else its switches are asked (target and action)."""
+    """The state of one served cluster: its configuration, its `Witness` state machine, and its running fence actions."""
 
     def __init__(self, cluster: ServedCluster, switches: power.Switches) -> None:
         self.cluster = cluster
@@ -100,7 +106,8 @@ class _Court:
             silent_ns=cluster.silent_ms * MILLISECOND,
             cuts=cluster.cut,
         )
-        self.cuts: dict[str, asyncio.Task[power.PowerResult]] = {}
+        self.cuts: dict[str, asyncio.Task[power.PowerResult]] = {}  # power cuts in flight, by target
+        # other actions in flight, by (target, action)
         self.asked: dict[tuple[str, str], asyncio.Task[power.PowerResult]] = {}
 
     async def act(self, target: str, action: str) -> power.PowerResult:
@@ -112,7 +119,7 @@ class _Court:
         )
 
     async def ask(self, target: str, action: str) -> power.PowerResult:
-        """Carry out an action of a power switch, once for all who ask meanwhile: each starts programs."""
+        """Run a fence device action. Concurrent requests share one run, because each run starts programs."""
         found = self.asked.get((target, action))
         if found is None:
             found = self.asked[target, action] = asyncio.create_task(self.act(target, action))
@@ -121,6 +128,8 @@ class _Court:
 
 
 class WitnessInterface(Interface):
+    """The witness's HTTP endpoints, built on the lock service's authentication and validation."""
+
     def __init__(
         self,
         configuration: WitnessConfig,
@@ -154,7 +163,7 @@ class WitnessInterface(Interface):
         return Starlette(routes=routes, exception_handlers=HANDLERS)
 
     async def close(self) -> None:
-        """End the agents that run: what they did is not known."""
+        """Kill the running agents. Their outcome is unknown."""
         tasks = [task for court in self._courts.values() for task in (*court.cuts.values(), *court.asked.values())]
         for task in tasks:
             task.cancel()
@@ -207,7 +216,7 @@ class WitnessInterface(Interface):
         return self._told(wanted, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGES[reply.outcome])
 
     async def _contest(self, court: _Court, side: Side, wanted: locks.LockRequest) -> str:
-        """Why the side may not take a grant that nobody has; "": it may, or the lock itself will say."""
+        """Return why the partition may not take a free grant. Return "" if it may, or if the lock itself will decide."""
         lock = self._service.table.lock(wanted.lock)
         if lock.is_out(clock.now()) or locks.is_stale(lock, wanted) or self._service.settling_ms():
             return ""
@@ -315,6 +324,7 @@ class WitnessInterface(Interface):
             court.witness.cut_ended(cut.node, cut.boot_id, is_off, clock.now())
 
     def _of(self, request: Request, client: TokenClient) -> tuple[_Court, str]:
+        """Return the cluster that a request names, and the client's node name. The token must belong to that cluster."""
         name = str(request.path_params["name"])
         court = self._courts.get(name)
         node = self._names[client.name]
@@ -333,12 +343,12 @@ class WitnessInterface(Interface):
         return tuple(sorted({node, *members}))
 
     def _note(self, what: str, court: _Court, **fields: str | int) -> None:
-        """Write an event into the log and the record. Raises OSError when it could not be recorded."""
+        """Write an event to the log and the audit log. Raises OSError if it could not be recorded."""
         self._say("notice", f"{court.cluster.name}: {what} " + " ".join(f"{k}={v}" for k, v in fields.items()))
         self._record.write(what, court.cluster.name, **fields)
 
     def _note_if_possible(self, what: str, court: _Court, **fields: str | int) -> None:
-        """Record what has happened already. A failure is only logged."""
+        """Record an event that has already happened. A failure is only logged."""
         try:
             self._note(what, court, **fields)
         except OSError as error:

@@ -1,4 +1,4 @@
-"""witness.toml, the settings of the witness. Every mistake names its line, its key and what to do."""
+"""Parse and validate witness.toml, the configuration of the witness. Every error names its line, its key and a remedy."""
 
 from __future__ import annotations
 
@@ -22,35 +22,39 @@ NODES_MAX = 32
 
 
 class Power(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A fence agent on the witness's machine. `parameters` reach it on standard input only; a value `@/path` is read from that
-    file, so that no password stands here. `action`: what is done to a loser."""
+    """A fence agent on the witness's machine."""
 
     agent: str
-    action: str = "reboot"
+    action: str = "reboot"  # the action against a node of the losing partition
+    # These are passed on standard input only. A value `@/path` is read from that file, so that no password has to be
+    # written here.
     parameters: dict[str, str] = {}
     timeout_ms: Annotated[int, msgspec.Meta(ge=1_000, le=600_000)] = 60_000
 
 
 class ServedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A node of a cluster that the witness serves. `power`: the devices that feed it; all must confirm."""
+    """A node of a cluster that the witness serves."""
 
     name: str
     token_sha256: str
-    power: tuple[Power, ...] = ()
+    power: tuple[Power, ...] = ()  # the devices that supply its power; all must confirm
 
 
 class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A cluster that the witness serves. `cut`: the witness cuts the loser's power by itself; else only when asked for by the side that
-    holds the grant."""
+    """A cluster that the witness serves."""
 
     name: str
     nodes: tuple[ServedNode, ...]
+    # Whether the witness powers off the losing partition by itself. Otherwise it does so only at the request of the
+    # partition that holds the grant.
     cut: bool = True
     settle_ms: Annotated[int, msgspec.Meta(ge=0, le=10_000)] = 600
     silent_ms: Annotated[int, msgspec.Meta(ge=500, le=60_000)] = 3_000
 
 
 class WitnessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The contents of witness.toml."""
+
     clusters: tuple[ServedCluster, ...]
     state_dir: str = STATE_DIR_DEFAULT
     ttl_max_ms: Milliseconds = 60_000
@@ -58,7 +62,7 @@ class WitnessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     listen: Listen = Listen(port=PORT_DEFAULT)
 
     def as_lock_service(self) -> lock_config.ArbiterConfig:
-        """What the lock service's machinery needs to know."""
+        """Return the equivalent configuration for the code that is shared with the lock service."""
         clients = tuple(
             TokenClient(
                 name=client_name(cluster.name, node.name), token_sha256=node.token_sha256, rate_per_s=self.rate_per_s
@@ -76,7 +80,7 @@ def client_name(cluster: str, node: str) -> str:
 
 
 def parse(data: bytes, source: str) -> WitnessConfig:
-    """Read the text of witness.toml. Raises `SettingsError` with the mistakes that were found."""
+    """Parse the text of witness.toml. Raises `SettingsError` with all errors that were found."""
     return toml_file.read(
         data, source, WitnessConfig, _examine, remedy="`quorate-witness example` prints a file to begin with"
     )

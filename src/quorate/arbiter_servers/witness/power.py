@@ -1,7 +1,8 @@
-"""The power switches: fence agents of this machine, their parameters on standard input, never among the arguments.
+"""Run the fence agents on the witness's machine. Their parameters go to standard input, never to the command line.
 
-A node's devices are asked one after the other; all must confirm. To reboot a node that several feed, all are off before the first
-is on again. What an agent prints is not passed on: it may hold what it was given.
+A node's devices are called one after the other, and all must confirm. To reboot a node with several power supplies, all
+are switched off before the first is switched on. The output of an agent is not passed on, because it may contain its
+secrets.
 """
 
 from __future__ import annotations
@@ -33,20 +34,19 @@ STATUS_OFF = 2
 
 
 class PowerError(Exception):
-    """The device could not be used; one sentence."""
+    """A fence device could not be used. The text is one sentence."""
 
 
 class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of an action of a node's power switches. `is_done`: every device has confirmed. `state`: of `status`, "on", "off" or
-    "unknown"."""
+    """The result of an action on all fence devices of a node."""
 
-    is_done: bool
-    what: str
-    state: str = ""
+    is_done: bool  # every device has confirmed
+    what: str  # a message that describes the result
+    state: str = ""  # for `status`: "on", "off" or "unknown"
 
 
 class Switches:
-    """The switches, used by this process itself. A witness that is confined has a `Switchboard` instead."""
+    """Runs the fence agents in this process. A confined witness uses a `Switchboard` instead."""
 
     async def act(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
         return await act(node, action)
@@ -55,22 +55,23 @@ class Switches:
         return "; ".join(problems(node).values())
 
     async def run(self) -> str:
-        """Wait as long as the switches can be used; then return why they cannot."""
+        """Wait as long as the fence devices can be used, and then return why they cannot."""
         never: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         return await never
 
 
 def parameters(power: Power) -> dict[str, str]:
-    """The parameters of a power switch, with the contents of files put in. Raises PowerError."""
+    """Return the parameters of a fence device, with `@/path` values replaced by the file contents. Raises PowerError."""
     return {name: _value(name, value) for name, value in power.parameters.items()}
 
 
 async def act(node: ServedNode, action: str, settings: AgentSettings | None = None) -> PowerResult:
+    """Run an action on all fence devices of a node."""
     if not node.power:
         return PowerResult(is_done=False, what=f"no power switch is configured for {node.name}")
     if action == "reboot" and len(node.power) > 1:
         off = await act(node, "off", settings)
-        if off.is_done:  # that it is on again is a courtesy
+        if off.is_done:  # powering on again is best effort
             await act(node, "on", settings)
         return off
     codes = []
@@ -132,7 +133,7 @@ def _value(name: str, value: str) -> str:
 
 
 def problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping[str, str]:
-    """What cannot be used of a node's devices, by device, before they are needed."""
+    """Return the problems of a node's fence devices by agent, so that they are found before a device is needed."""
     found = {}
     for power in node.power:
         try:
@@ -145,9 +146,9 @@ def problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping
     return found
 
 
-# The switchboard: a fork of the witness that runs its fence agents, and that SELinux and AppArmor do not confine.
-# It has no socket on a network, and its own copy of the configuration. The witness can name only a node and an action, so it cannot run a
-# program of its choice. Both end together.
+# The switchboard is a fork of the witness that runs its fence agents, and that SELinux and AppArmor do not confine. It
+# has no network socket, and its own copy of the configuration. The witness can name only a node and an action, so it
+# cannot run an arbitrary program. The two processes exit together.
 
 
 _PROBLEMS = "problems"
@@ -167,7 +168,10 @@ class _Told(msgspec.Struct, frozen=True):
 
 
 class Switchboard(Switches):
-    """The witness's end. Make it before there is a loop, a thread or a socket. Raises OSError."""
+    """The witness's connection to the switchboard process.
+
+    Create it before any event loop, thread or socket exists, because it forks. Raises OSError.
+    """
 
     def __init__(self, configuration: WitnessConfig) -> None:
         self._socket, theirs = socket.socketpair()
@@ -181,7 +185,8 @@ class Switchboard(Switches):
                 self._socket.close()
                 realtime.name_process("quorate-power")
                 asyncio.run(_serve(theirs, configuration))
-            except BaseException:  # whatever it is, this process ends here and not in the witness's code
+            # on any error, the child must exit here and not return into the witness's code
+            except BaseException:
                 traceback.print_exc()
             finally:
                 os._exit(0)
@@ -221,7 +226,7 @@ class Switchboard(Switches):
 
 
 async def _line(reader: asyncio.StreamReader) -> bytes | None:
-    """Read a line. None: the other process has ended."""
+    """Read a line. Return None if the other process has exited."""
     try:
         return await reader.readuntil()
     except (asyncio.IncompleteReadError, ConnectionError):
@@ -229,9 +234,10 @@ async def _line(reader: asyncio.StreamReader) -> bytes | None:
 
 
 async def _serve(connection: socket.socket, configuration: WitnessConfig) -> None:
-    """Work the power switches until the witness has ended. Agents that still run are ended then."""
+    """Run fence agents on request until the witness exits. Agents that are still running are killed then."""
     for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, lambda: None)  # they are meant for the witness
+        # these signals are meant for the witness
+        asyncio.get_running_loop().add_signal_handler(number, lambda: None)
     nodes = {(cluster.name, node.name): node for cluster in configuration.clusters for node in cluster.nodes}
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     switches, tasks = Switches(), set[asyncio.Task[None]]()
@@ -249,7 +255,7 @@ async def _serve(connection: socket.socket, configuration: WitnessConfig) -> Non
                 done = PowerResult(is_done=True, what=await switches.problems(asked.cluster, node))
             else:
                 done = await switches.act(asked.cluster, node, asked.action)
-        except Exception as error:  # a fault of ours must not leave a fencing without an answer
+        except Exception as error:  # a bug here must not leave a fencing request without a reply
             done = PowerResult(is_done=False, what=f"{type(error).__name__}: {error}", state="unknown")
         writer.write(msgspec.json.encode(_Told(asked.number, done)) + b"\n")
 

@@ -1,4 +1,7 @@
-"""What the witness has granted and cut: one JSON line for each, durable before it is answered, bounded by two files."""
+"""The witness's audit log of grants and power cuts.
+
+Each event is one JSON line, which is durable before the request is answered. The log rotates between two files.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +17,15 @@ _LINES_SHOWN_MAX = 200
 
 
 class AuditLog:
+    """Appends events to the audit log."""
+
     def __init__(self, directory: Path) -> None:
-        """Open the record. Raises OSError."""
+        """Open the audit log. Raises OSError."""
         self._path = directory / FILE
         self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
 
     def write(self, what: str, cluster: str, **fields: str | int) -> None:
-        """Append a line to the record. Raises OSError when it cannot be made durable."""
+        """Append an event. Raises OSError if it cannot be made durable."""
         line = json.dumps({"at": clock.wall(), "what": what, "cluster": cluster, **fields}, separators=(",", ":"))
         os.write(self._descriptor, line.encode() + b"\n")
         os.fdatasync(self._descriptor)
@@ -34,7 +39,7 @@ class AuditLog:
 
 
 def last(directory: Path) -> list[str]:
-    """The newest lines, the oldest of them first. Raises OSError."""
+    """Return the newest lines, oldest first. Raises OSError."""
     with open(directory / FILE, "rb") as file:
         file.seek(0, os.SEEK_END)
         file.seek(max(0, file.tell() - 256 * 1024))

@@ -1,4 +1,6 @@
-"""The witness's process: listens, decides, cuts, ends in order by a signal or because its store has failed."""
+"""The process of the witness. It serves the nodes and runs fence agents, and exits cleanly on a signal or a store
+failure.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +28,12 @@ async def serve(
     started: Callable[[str, int], None] | None = None,
     switchboard: Switchboard | None = None,
 ) -> int:
-    """Serve until SIGTERM or SIGINT (0), or until it must end (1). `started` is told where it listens. With a `switchboard` it is confined.
-    Raises `StoreError`, `OSError` and `tls.TlsError` when it cannot start."""
+    """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1).
+
+    `on_started` receives the address and the port once the witness listens. With a `switchboard`, which runs the fence
+    agents in a separate process, the witness is confined. Raises `StoreError`, `OSError` and `tls.TlsError` if it
+    cannot start.
+    """
     context = server_context(configuration.listen)
     locks = configuration.as_lock_service()
     listening = bind(configuration.listen.address, configuration.listen.port, locks.connections_max)

@@ -1,6 +1,7 @@
-"""The routes for somebody on duty who has no session: `/duty` opens the incident of an alert, `/answer` takes the answer to its question.
+"""The routes for the links in alerts, for an on-call operator who has no session.
 
-`host.alerts.answering` decides what a request to `/answer` does; here it is shown as a page of the console.
+`/duty` opens the incident that an alert is about. `/answer` accepts the answer to an alert's question.
+`host.alerts.answering` decides what a request to `/answer` does, and this module shows the result as a console page.
 """
 
 from __future__ import annotations
@@ -24,11 +25,11 @@ from ..web.elements import element
 from ..web.page import button, page, said
 from .entry import Entry
 
-_CLOCKS_SECONDS = 300  # an incident may begin so long after its alert by another node's clock
+_CLOCKS_SECONDS = 300  # by another node's clock, an incident may begin this long after its alert
 
 
 def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
-    """The routes `/duty` and `/answer`. `manager` is the manager's socket."""
+    """Return the routes `/duty` and `/answer`. `manager` is the path of the manager's socket."""
 
     async def duty(request: Request) -> Response:
         link = request.query_params.get("t", "")
@@ -37,7 +38,7 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
         if incident is None:
             raise Refused(404, "nosuch", say("entry.no-incident"), rc=105)
         address = f"/incidents/{quote(incident.id, safe='')}"
-        # Not a redirection: a browser that comes from a mail would not show the new cookie there.
+        # Not an HTTP redirect: a browser that follows a link from an email would not send the new cookie with it.
         again = element("meta", http_equiv="refresh", content=f"0; url={address}")
         headers = {"Set-Cookie": await entry.begin_duty(link, incident.id)}
         return page(
@@ -66,8 +67,10 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
 
 
 def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None:
-    """The one that went on when the alert was sent; they stand in order, the newest first. An alert about a node is about its loss, where
-    there was one, and not about a service that failed there as well."""
+    """Return the incident that was in progress when the alert was sent, or None. `incidents` is sorted newest first.
+
+    An alert about a node refers to the node's loss, if there was one, and not to a service that also failed there.
+    """
     found = [each for each in incidents if duty.node in each.nodes and _is_of(each, duty.at)]
     of_node = [each for each in found if each.id.startswith(duty.node)]
     if duty.resource:

@@ -1,7 +1,8 @@
-"""The way into the console: who a request comes from, and the routes `/enter` for a one-time link, `/leave`, and the authority's
+"""Authenticates requests to the console, and provides the routes `/enter` (for a one-time link), `/leave` and the CA
 certificate.
 
-What a browser or program has sent is handed to the courier, which knows whose it is (`peer_requests/visitors`).
+The credential that a browser or program sends is called a *proof*: a session cookie or a bearer token. It is passed to
+the node's peer RPC service, which identifies the user (`peer_requests/visitors`).
 """
 
 from __future__ import annotations
@@ -32,11 +33,12 @@ from ..web.elements import element
 from ..web.guard import FORM_TYPE, Visit, fields, form_of
 from ..web.page import button, page, said
 
-OPEN = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))  # to everybody
-PROGRAMS = ("/api/", "/metrics")  # what they ask for
+# need no authentication
+OPEN = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))
+PROGRAMS = ("/api/", "/metrics")  # the paths that programs request
 REMEDY = "quorate console open"
 ANSWER_SECONDS = 15.0
-_ON_DUTY = "-duty"
+_ON_DUTY = "-duty"  # the name suffix of the cookie for a session from an alert link
 _STATUSES = {
     "forged-link": 403,
     "used-link": 410,
@@ -54,8 +56,12 @@ T = TypeVar("T")
 
 
 class Entry:
-    """Finds out who a visitor is, and begins and ends sessions. `ask` asks the courier. `node` is a part of the cookie's name: browsers do
-    not tell ports of a host apart, and somebody may reach several nodes through tunnels. `is_plain`: without TLS, on loopback."""
+    """Identifies the user of a request, and starts and ends sessions.
+
+    `ask` sends a request to the peer RPC service. `node` is part of the cookie's name, because browsers do not
+    distinguish the ports of a host, and a user may reach several nodes through tunnels. `is_plain` means plain HTTP on
+    loopback.
+    """
 
     def __init__(
         self, ask: Callable[[visits.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool
@@ -65,11 +71,12 @@ class Entry:
         self.is_plain = is_plain
 
     async def visit(self, request: Request) -> Visit | None:
-        """Who makes this request, as `web.guard.Door` defines it."""
+        """Return the authenticated user of this request, or None for a public path. See `web.guard.Door`."""
         if request.url.path.startswith(OPEN):
             return None
         authorization = request.headers.get("authorization", "")
-        if authorization.lower().startswith("bearer"):  # others, such as Basic, are for a proxy before us
+        # other schemes, such as Basic, are meant for a proxy in front of the console
+        if authorization.lower().startswith("bearer"):
             return await self._visit(f"{TOKEN} {bearer(authorization)}")
         if not (found := self._cookies(request)) and request.url.path.startswith(PROGRAMS):
             text = "This request has no token. Send one as `Authorization: Bearer TOKEN`."
@@ -97,7 +104,7 @@ class Entry:
         )
 
     async def client(self, request: Request, body: bytes) -> str:
-        """The name under which this request is counted, as `web.guard.Door` defines it."""
+        """Return the rate-limit key of this request, or "" if the sender is anonymous. See `web.guard.Door`."""
         given = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
             given |= fields(FORM_TYPE, body)
@@ -110,7 +117,9 @@ class Entry:
             return ""
 
     async def _is_good(self, proof: str) -> bool:
-        """Whether a proof still counts. It does as long as nobody says no: a courier that is being started says nothing."""
+        """Return whether a proof is still valid. It is unless the peer RPC service rejects it, so a restart of that
+        service signs nobody out.
+        """
         try:
             await self._asked(visits.Judge(proof=proof), Judged)
         except Refused as refused:
@@ -118,36 +127,37 @@ class Entry:
         return True
 
     def _cookies(self, request: Request) -> list[str]:
-        """The request's cookies as proofs: the visitor's own, and that of the link of an alert."""
+        """Return the request's cookies as proofs: the user's own session, and the session from an alert link."""
         given = (request.cookies.get(self.cookie + kind, "") for kind in ("", _ON_DUTY))
         return [f"{SESSION} {each}" for each in given if each]
 
     async def _best(self, proofs: list[str]) -> str:
-        """The first of two proofs that counts; the first if none does."""
+        """Return the first valid proof of up to two, or the first one if none is valid."""
         for each in proofs if len(proofs) > 1 else ():
             if await self._is_good(each):
                 return each
         return proofs[0]
 
     async def look(self, code: str) -> None:
-        """Check the code of a link without spending it. Raises Refused for a link that opens nothing."""
+        """Check the code of a link without using it up. Raises Refused if the link is invalid."""
         await self._asked(visits.CheckLink(code=code))
 
     async def enter(self, code: str) -> str:
-        """The header that gives the browser its cookie. Raises Refused."""
+        """Redeem the code of a link, and return the Set-Cookie header for the new session. Raises Refused."""
         return self._cookie(await self._asked(visits.Enter(code=code), Entered))
 
     async def duty(self, link: str) -> Duty:
-        """What the alert with this link was about. Raises Refused."""
+        """Return what the alert with this link was about. Raises Refused."""
         return await self._asked(visits.OnDuty(link=link), Duty)
 
     async def begin_duty(self, link: str, incident: str) -> str:
-        """Begin a session as `enter` does, for somebody who may see one incident. It stands beside the session that the browser may
-        have."""
+        """Start a session as `enter` does, but limited to one incident. It coexists with any session that the browser
+        already has.
+        """
         return self._cookie(await self._asked(visits.OnDuty(link=link, incident=incident), Entered), _ON_DUTY)
 
     async def leave(self, request: Request) -> str:
-        """The header that takes the cookie back; the session ends also for who has copied it."""
+        """End the session, including for any copy of the cookie. Return the Set-Cookie header that deletes the cookie."""
         proof = await self._best(self._cookies(request))
         await self._asked(visits.Leave(proof=proof))
         is_own = proof == f"{SESSION} {request.cookies.get(self.cookie, '')}"
@@ -158,7 +168,7 @@ class Entry:
         return f"{self.cookie}{kind}={entered.cookie}; Path=/; Max-Age={entered.seconds}; HttpOnly; SameSite=Strict{secure}"
 
     async def _asked(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
-        """Ask the courier, and return its answer as a `kind`. Raises Refused."""
+        """Send a request to the peer RPC service, and return its reply as a `kind`. Raises Refused."""
         try:
             answer = await self.ask(request)
         except ManagerSilent as silence:
@@ -177,7 +187,7 @@ class _Refusal(msgspec.Struct):
 
 
 def _said(refusal: protocol.Reply) -> Said:
-    """The courier's sentence for a refusal. A sentence that this version does not know is told as text."""
+    """Return the localized message of a refusal, or its plain text if this release does not know the message."""
     try:
         said = msgspec.convert(refusal.data, _Refusal).said
         return said if in_words(said) == refusal.message else refusal.message
@@ -186,19 +196,22 @@ def _said(refusal: protocol.Reply) -> Said:
 
 
 def form_token(proof: str) -> str:
-    """The token for the forms of a session. Nobody can make it without the session's cookie."""
+    """Return the CSRF token for the forms of a session. It cannot be computed without the session's cookie."""
     return hashlib.sha256(f"form {proof}".encode()).hexdigest()
 
 
 def asking(connection: ManagerConnection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
+    """Return the `ask` function that sends a request over this connection, with a timeout."""
     return lambda request: connection.ask(request, ANSWER_SECONDS)
 
 
 def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
-    """The routes to sign in, to sign out and to fetch the authority's certificate. `authority` is the file with it; there may be none."""
+    """Return the routes to sign in, to sign out and to fetch the CA certificate. `authority` is its file, which may not
+    exist.
+    """
 
     async def look(request: Request) -> Response:
-        """Previews of a chat open links, too: only the button spends the code."""
+        """Show a page with a button. Chat programs open links for previews, so only the button redeems the code."""
         code = request.query_params.get("code", "")
         await entry.look(code)
         hours = SESSION_SECONDS // 3600

@@ -1,7 +1,9 @@
-"""Staged configurations: given as a whole, kept as the patch that they are for the present one.
+"""Staged configuration changes: uploaded through the console's API, previewed, and committed later.
 
-Decided here: how many, how large and for how long (`KEPT_MAX`, `BYTES_MAX`, `KEPT_S`), and who sees one: who has staged it, and whoever may
-read everything. Where there is no room for one more, who has most loses his oldest.
+A user uploads a complete configuration, which is stored as a patch against the current one. This module sets the limits
+on number, size and age (`KEPT_MAX`, `BYTES_MAX`, `KEPT_S`). When there is no room for another change, the user who
+takes up the most space loses their oldest one. A staged change is visible to the user who staged it and to users who
+may read the whole CIB.
 """
 
 from __future__ import annotations
@@ -32,35 +34,40 @@ from ..values import Change, Effects
 from .plan import Setting, add_sections, effects_of
 from .trial import change_of, difference_between
 
-# Where staged changes lie while no console runs: a file in the state directory, which was opened with root's rights.
-# A line for each change, and one for each that was dropped. It may hold secrets of the configuration, so that nobody else may read it.
+# Staged changes survive a restart of the console in a file in the state directory, which is opened with root
+# privileges. The file has one line for each staged change and one for each dropped change. It may contain secrets from
+# the configuration, so no other user may read it.
 
 
-FORMAT = 1  # docs/upgrade.md lists it
-FILE_BYTES_MAX = 64 * 1024 * 1024  # then it is written anew
+FORMAT = 1  # The version of the file format, as listed in docs/upgrade.md.
+FILE_BYTES_MAX = 64 * 1024 * 1024  # The file is compacted when it grows beyond this size.
 _TITLE = "quorate-staged"
 
 
 class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
-    """A staged change of the configuration. `epoch`: of the configuration for which the patch is. `shown`: its effects when it was
-    staged."""
+    """A staged change of the configuration."""
 
     id: str
-    by: str
+    by: str  # The user who staged it.
     created_at: int
     patch: bytes
-    lines: tuple[str, ...]
-    epoch: tuple[int, int]
-    shown: Effects | None = None
+    lines: tuple[str, ...]  # The difference in readable form.
+    epoch: tuple[int, int]  # (admin_epoch, epoch) of the configuration that the patch applies to.
+    shown: Effects | None = None  # Its effects at the time it was staged.
 
 
 class _Line(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One line of the file: either a staged change, or the id of a dropped one."""
+
     staged: StagedChange | None = None
     dropped: str = ""
 
 
 class StagedStore:
-    """`path` None: nothing outlives the process. `complain` is told why the file cannot be used."""
+    """An append-only file of staged changes.
+
+    If `path` is None, nothing is persisted. `report_error` is called with the reason when the file cannot be used.
+    """
 
     def __init__(self, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:
         self.found: dict[str, StagedChange] = {}
@@ -74,14 +81,14 @@ class StagedStore:
             new.unlink(missing_ok=True)
             self._file = os.open(new, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o600)
             self.write_anew(self.found.values())
-            if self._file >= 0:  # else the disk is full, and the former file has more
+            if self._file >= 0:  # Otherwise the disk is full, and the old file is more complete.
                 os.replace(new, path)
         except (OSError, ValueError) as error:
             self._give_up(f"{path}: {error}")
 
     @property
     def file(self) -> int:
-        """The descriptor of the file; -1 if there is none."""
+        """The file descriptor, or -1 if there is no file."""
         return self._file
 
     def add(self, staged: StagedChange) -> None:
@@ -94,6 +101,7 @@ class StagedStore:
         return self._file >= 0 and os.fstat(self._file).st_size > FILE_BYTES_MAX
 
     def write_anew(self, known: Iterable[StagedChange]) -> None:
+        """Replace the content of the file with `changes`."""
         if self._file >= 0:
             os.ftruncate(self._file, 0)
             self._put(f"{_TITLE} {FORMAT}".encode())
@@ -121,8 +129,10 @@ class StagedStore:
 
 
 def _read(path: Path) -> dict[str, StagedChange]:
-    """Read the staged changes from their file. Raises OSError, and ValueError for what another version has written. A line that was cut
-    off, as by a power failure, is skipped."""
+    """Read the staged changes from their file, skipping any line that was truncated (by a power failure, for example).
+
+    Raises OSError, and ValueError if the file has the format of another release.
+    """
     if not path.exists():
         return {}
     title, *lines = path.read_bytes().split(b"\n")
@@ -141,17 +151,19 @@ def _read(path: Path) -> dict[str, StagedChange]:
 
 
 KEPT_MAX = 32
-BYTES_MAX = 32 * 1024 * 1024  # of all together
+BYTES_MAX = 32 * 1024 * 1024  # The total for all staged changes.
 KEPT_S = 86_400
 
 
 def effects(change: StagedChange, setting: Setting) -> Effects:
-    """The effects of a staged change on the cluster as it is now. CommandFailed when it would be refused."""
+    """Return the effects of a staged change on the cluster in its current state. Raises CommandFailed if the change
+    would be refused.
+    """
     return effects_of(setting, change.patch, (), change.lines, (), change.id)
 
 
 def applied(change: StagedChange, setting: Setting) -> bytes:
-    """The whole document with it. CommandFailed when the cluster would refuse it."""
+    """Return the complete CIB with the change applied. Raises CommandFailed if the cluster would refuse the change."""
     whole = document(setting.whole)
     if refused := carry_out(whole, change_of(change.patch, setting.now), is_new=True):
         raise CommandFailed(ExitCode.CONFIG, refused)
@@ -159,7 +171,10 @@ def applied(change: StagedChange, setting: Setting) -> bytes:
 
 
 def staged(setting: Setting, given: bytes) -> StagedChange:
-    """CommandFailed for what is no configuration, changes nothing, or would be refused."""
+    """Build a staged change from an uploaded configuration.
+
+    Raises CommandFailed if `xml` is not a configuration, changes nothing, or would be refused.
+    """
     present = setting.present()
     found = difference_between(present, wanted(present, given), setting.now, is_whole=setting.is_whole)
     if not found.patch:
@@ -176,11 +191,16 @@ def staged(setting: Setting, given: bytes) -> StagedChange:
 
 
 class Changes:
+    """The staged changes in memory, with their limits and access checks. Additions and drops are also written to the
+    store.
+    """
+
     def __init__(self, store: StagedStore) -> None:
         self._staged_store = store
         self._kept = store.found
 
     def keep(self, change: StagedChange) -> None:
+        """Add a change, after discarding expired ones and evicting others as needed to make room."""
         self._kept = {key: each for key, each in self._kept.items() if change.created_at - each.created_at < KEPT_S}
         while self._kept and _size(change, *self._kept.values()) > BYTES_MAX:
             self._forget_one()
@@ -191,19 +211,20 @@ class Changes:
             self._staged_store.add(change)
 
     def _forget_one(self) -> None:
-        """The oldest of who has most."""
+        """Discard the oldest change of the user whose changes take up the most space."""
         owners = {each.by for each in self._kept.values()}
         most = max(sorted(owners), key=lambda owner: _size(*(each for each in self._kept.values() if each.by == owner)))
         del self._kept[next(name for name, each in self._kept.items() if each.by == most)]
 
     def find(self, setting: Setting, name: str) -> StagedChange:
-        """CommandFailed for one that does not exist, or that somebody else has staged."""
+        """Return the staged change with this id. Raises CommandFailed if it does not exist or the user may not see it."""
         found = self._kept.get(name)
         if found is None or not self.is_open(setting, name):
             raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-change", change=name))
         return found
 
     def is_open(self, setting: Setting, name: str) -> bool:
+        """Return whether the change exists and the user either staged it or may read the whole CIB."""
         return name in self._kept and (self._kept[name].by == setting.user or setting.is_whole)
 
     def drop(self, name: str) -> None:
@@ -212,7 +233,10 @@ class Changes:
 
 
 def _size(*changes: StagedChange) -> int:
-    """The bytes that staged changes count for. Each counts for as much as it has where there are `KEPT_MAX`."""
+    """Return how many bytes the changes count toward `BYTES_MAX`.
+
+    Each counts for at least `BYTES_MAX // KEPT_MAX`, which also limits their number to `KEPT_MAX`.
+    """
     return sum(max(BYTES_MAX // KEPT_MAX, len(each.patch) + sum(map(len, each.lines))) for each in changes)
 
 
@@ -221,8 +245,11 @@ def epoch_of(cib: Cib) -> tuple[int, int]:
 
 
 def wanted(present: Cib, given: bytes) -> Cib:
-    """The present document with the configuration that was given, as `<cib>` or `<configuration>`. Values that were masked stay."""
-    if refused := crowded(given):  # the manager would refuse it, and until then it takes long
+    """Return a copy of the current CIB with the configuration from `xml`, a `<cib>` or `<configuration>` element.
+
+    Secrets that are masked in `xml` keep their current values.
+    """
+    if refused := crowded(given):  # The manager would refuse it anyway, and processing it until then is slow.
         raise CommandRefused(refused.rc, refused.message)
     try:
         top = parse_fragment(given)
@@ -233,7 +260,7 @@ def wanted(present: Cib, given: bytes) -> Cib:
         raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{top.tag}>")
     add_sections(
         configuration, present.configuration, only_empty=True
-    )  # who may see nothing of a section was not given it
+    )  # A user who may see nothing in a section never received that section.
     target = present.copy()
     if schema := top.get("validate-with"):
         target.root.set("validate-with", schema)
@@ -245,29 +272,36 @@ def wanted(present: Cib, given: bytes) -> Cib:
 
 
 def fresh(change: StagedChange) -> Change:
-    """One that was staged just now."""
+    """Return the API value for a change that has just been staged."""
     assert change.shown is not None
     return Change(id=change.id, by=change.by, created_at=change.created_at, effects=change.shown, is_stale=False)
 
 
 def as_value(change: StagedChange, setting: Setting) -> Change:
-    """One that was overtaken keeps the effects that it had: it cannot be committed any more."""
+    """Return the API value for a staged change, with its current effects.
+
+    A stale change (the configuration has changed since) can no longer be committed, so it keeps the effects that it had
+    when it was staged.
+    """
     is_stale = epoch_of(setting.present()) != change.epoch
     found = change.shown if is_stale and change.shown is not None else effects(change, setting)
     return Change(id=change.id, by=change.by, created_at=change.created_at, effects=found, is_stale=is_stale)
 
 
-# Values that were masked on their way out, and come back in a configuration: they get what they have in the present one.
-# Only what will be masked again: under another name a secret would be shown to who may not see it, and the mask stays.
+# Secrets are masked when the configuration is downloaded. When the masks come back in an upload, they are replaced with
+# the current values. This is done only where the value would be masked again. Under another name a secret would be
+# shown to users who may not see it, so there the mask stays.
 
 
 Element = etree._Element
 Place = tuple[str, ...]
-_PIECES_MAX = 8  # that are found again when the text around them has changed
+_PIECES_MAX = 8  # The most masks in one value that are restored when the text around them has changed.
 
 
 class _Value:
-    """An attribute, or (with the name "") the text of a comment."""
+    """A string in the XML that can be read and replaced: an attribute value or, if `name` is empty, the text of a
+    comment.
+    """
 
     def __init__(self, element: Element, name: str) -> None:
         self._element, self._name = element, name
@@ -285,12 +319,14 @@ class _Value:
 
     @property
     def place(self) -> Place:
+        """The tag and id of the enclosing element and the attribute name, which identify this value across documents."""
         parent = self._element.getparent()
         holder = self._element if self._name or parent is None else parent
         return str(holder.tag), holder.get("id") or "", self._name
 
 
 def _reveal(configuration: Element, present: Cib) -> None:
+    """Replace the masks in `configuration` with the values from `current`, wherever those would be masked again."""
     known: dict[Place, list[tuple[str, str]]] = {}
     for value, shown in zip(_values(present.configuration), _masked(present.configuration), strict=True):
         if value.text != shown:
@@ -302,7 +338,7 @@ def _reveal(configuration: Element, present: Cib) -> None:
             if (found := _restored(text, original, shown)) != text:
                 value.text = found
                 break
-    reveal_pairs(configuration, present)  # in sets that have got other ids
+    reveal_pairs(configuration, present)  # Handles attribute sets whose ids have changed.
     for value, text, shown in zip(values, given, _masked(configuration), strict=True):
         if value.text != text != shown:
             value.text = text
@@ -321,7 +357,7 @@ def _masked(root: Element) -> list[str]:
 
 
 def _restored(text: str, original: str, shown: str) -> str:
-    """`text` with what `original` has where `shown` has masks."""
+    """Return `text` with its masks filled in from `original`. `shown` is the masked form of `original`."""
     if text == shown:
         return original
     count = shown.count(HIDDEN)

@@ -1,8 +1,11 @@
-"""An act worked out: its effects, and the requests that bring them about.
+"""Planning of a console action: its predicted effects, and the requests to the manager that execute it.
 
-Decided here: a change of the configuration is one patch for the present one, which the manager takes as a whole or refuses when it is
-overtaken. The ETag is made of the changed lines and of what the cluster does because of the act: one whose effects have become others is
-refused, too. What the cluster does anyway does not count.
+A configuration change is sent as one patch against the current configuration. The manager applies it atomically, or
+refuses it if the configuration has changed in the meantime.
+
+The ETag of the effects is computed from the changed lines and from what the cluster would do because of the action, so
+an action whose effects have changed since the preview is refused too. What the cluster would do anyway is not part of
+the ETag.
 """
 
 from __future__ import annotations
@@ -45,7 +48,8 @@ from ..reading.texts import effect, masked, of_sentence, plain
 from ..values import Act, Answer, ConfirmOff, Effects, Fence, Level, Maintenance, Move, Text
 from .trial import Beside, change_of, cleared, command_of, difference_between, tried
 
-# What the doctor would find with another configuration, and does not find with the present one.
+# Findings that the doctor (the configuration checker) would report for the new configuration but not for the current
+# one.
 
 
 _LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING: "warning"}
@@ -72,31 +76,37 @@ def _text_of_finding(finding: Finding) -> Text:
     )
 
 
-# What the cluster would do with a document: its actions in their order, and how long each service would be away.
-# The times are those of `tools/simulate/timetable`.
+# Prediction of what the cluster would do with a CIB: its actions in order, and the downtime of each service. The
+# durations come from `tools/simulate/timetable`.
 
 
 _ENDS, _BEGINS = ("stop", "migrate_to"), ("start", "migrate_from")
 
 
 class Foreseen(msgspec.Struct, frozen=True, kw_only=True):
+    """What the scheduler would do with a CIB."""
+
     actions: tuple[Text, ...]
-    away_s: dict[str, float]
-    stopped: tuple[str, ...]  # and not started again
-    started: tuple[str, ...] = ()  # that ran nowhere
+    away_s: dict[str, float]  # Downtime in seconds, by resource.
+    stopped: tuple[str, ...]  # Resources that are stopped and not started again.
+    started: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
 
 
 def foreseen(root: etree._Element, now: LocalTime, ended_at_once: Collection[str] = ()) -> Foreseen:
-    """What the scheduler would do with a CIB, and how long services would be away. `ended_at_once`: resources that end with their node
-    before anything else is done. No plan stops them: they are stopped where none starts them elsewhere."""
+    """Return what the scheduler would do with a CIB, and how long services would be down.
+
+    `lost_with_node` names the resources that go down with their node before anything else happens. The transition has
+    no stop action for them, so they count as stopped unless it starts them elsewhere.
+    """
     done = schedule(root, now)
     ws = done.working_set
     assert ws is not None
     times = Timetable(done.graph, ws)
     began, ended = times.first_beginnings(_ENDS), times.last_ends(_BEGINS)
-    devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}  # nobody misses them for a moment
+    # A short outage of a fence device affects no user.
+    devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}
     changes = sorted(resource_changes(ws), key=lambda change: began.get(change.resource.partition(":")[0], 0))
-    for change in changes:  # no agent stops these
+    for change in changes:  # These go down at once, without a stop action.
         if change.resource in ended and (change.resource in ended_at_once or change.verb in ("Move", "Recover")):
             began[change.resource] = 0
     stopped = [each.resource for each in changes if each.verb == "Stop"]
@@ -125,33 +135,35 @@ def _text_of_action(change: SummaryLine) -> Text:
 
 
 NOTHING = Foreseen(actions=(), away_s={}, stopped=())
-_END = lazy_pattern(r'\bdate lt "[^"]*"')  # of a move for some time, which counts from the moment in which it is done
+# The expiry of a temporary move. It depends on when the move is executed, so the ETag ignores it.
+_END = lazy_pattern(r'\bdate lt "[^"]*"')
 
 
 class Setting(msgspec.Struct, frozen=True, kw_only=True):
-    """The cluster and the visitor for which an act is worked out. `whole`: the manager's reply; `seen`: what the visitor sees of it.
-    `settings`: of this node, for the doctor; None: it is not asked."""
+    """The cluster state and the user for which an action is planned."""
 
-    whole: protocol.StatusReply
-    seen: protocol.StatusReply
+    whole: protocol.StatusReply  # The manager's complete status reply.
+    seen: protocol.StatusReply  # The part of it that the user may see.
     user: str
     groups: tuple[str, ...]
     now: LocalTime
-    settings: Settings | None = None
+    settings: Settings | None = None  # This node's settings, for the doctor. None skips the doctor.
 
     @property
     def is_whole(self) -> bool:
-        """Whether the visitor may read everything."""
+        """Whether the user may read the whole CIB."""
         return self.seen is self.whole
 
     def hidden(self) -> frozenset[str]:
-        """Names of nodes and resources that the visitor may not see."""
+        """Return the names of the nodes and resources that the user may not see."""
         if self.is_whole:
             return frozenset()
         return hidden_names(self.whole, document(self.seen), resources_of(document(self.whole)))
 
     def present(self) -> Cib:
-        """One's own copy of what the visitor sees. It has the schema and all sections, so that commands can be tried on it."""
+        """Return a private copy of the CIB as the user sees it, with the schema version and all sections so that
+        commands can run on it.
+        """
         found = document(self.seen)
         if not self.is_whole:
             whole = document(self.whole)
@@ -162,25 +174,27 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def add_sections(configuration: etree._Element, like: etree._Element, *, only_empty: bool = False) -> None:
-    """Add the sections of `like` that `configuration` does not have, without content. `only_empty`: where `like` has no content either."""
+    """Add an empty section to `configuration` for each section of `template` that it lacks.
+
+    With `only_empty`, add only the sections that are also empty in `template`.
+    """
     for place, section in enumerate(like.iterchildren(etree.Element)):
         if configuration.find(section.tag) is None and not (only_empty and len(section)):
             configuration.insert(place, etree.Element(section.tag))
 
 
 class ActPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """What is sent for an act, and its effects. `patch`: of the configuration, b"" for none. `beside`: what else is asked. `words`: of the
-    command, for the history. `confirm`: what a person has to type for it."""
+    """The requests that execute an action, and its predicted effects."""
 
     effects: Effects
-    patch: bytes = b""
-    beside: tuple[protocol.Request, ...] = ()
-    words: str = ""
-    confirm: str = ""
+    patch: bytes = b""  # The configuration patch, or b"" if there is none.
+    beside: tuple[protocol.Request, ...] = ()  # Requests other than the patch.
+    words: str = ""  # The equivalent command, for the change history.
+    confirm: str = ""  # The text that the user must type to confirm the action.
 
 
 def plan(setting: Setting, act: Act) -> ActPlan:
-    """CommandFailed when it cannot be done."""
+    """Plan an action. Raises CommandFailed if it cannot be executed."""
     present = setting.present()
     act = _known(present, act)
     command = command_of(act)
@@ -205,13 +219,15 @@ def plan(setting: Setting, act: Act) -> ActPlan:
 
 
 def _known(cib: Cib, act: Act) -> Act:
-    """The same with its node as the cluster spells it. Refused if there is no such node or resource."""
+    """Return the action with its node name spelled as in the CIB. Raises CommandRefused if the node or resource does
+    not exist.
+    """
     node, resource = getattr(act, "node", ""), getattr(act, "resource", "")
     if node:
         known = (
             *cib.configuration.iterfind("nodes/node"),
             *cib.status.iterfind("node_state"),
-        )  # remote nodes may have the second only
+        )  # A remote node may have only a node_state element.
         names = [each.get("uname") or "" for each in known]
         spelt = as_known(node, names)
         if spelt not in names:
@@ -231,7 +247,7 @@ def effects_of(
     findings: Sequence[Text],
     subject: str,
 ) -> Effects:
-    """The effects of a change of the configuration. CommandFailed when the visitor may not make it."""
+    """Return the effects of a configuration change. Raises CommandFailed if the user may not make it."""
     whole = document(setting.whole)
     _judge(setting, whole, patch, beside)
     if patch:
@@ -249,7 +265,10 @@ def effects_of(
 
 
 def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside]) -> None:
-    """Raise CommandRefused if the manager would refuse the change. The manager's own functions judge it, so a dry run says no as well."""
+    """Raise CommandRefused if the manager would refuse the change.
+
+    The checks are the manager's own functions, so a dry run is refused just like the real request.
+    """
     user, groups, now = setting.user, setting.groups, setting.now
     refused: changes.ChangeRefusal | entries.Change | None = None
     if patch:
@@ -271,7 +290,10 @@ def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside])
 def _shown(
     setting: Setting, found: Foreseen, lines: Sequence[str], findings: Sequence[Text], subject: str, back: str = ""
 ) -> Effects:
-    """The effects as the visitor is shown them. A restricted visitor is told nothing of what he may not see."""
+    """Return the effects as shown to the user, without anything that ACLs hide from them.
+
+    `subject` identifies the action in the ETag. `rebooting_node` is a node that will come back by itself.
+    """
     hidden = setting.hidden()
     actions = tuple(shown for text in found.actions if (shown := _without(text, hidden)) is not None)
     away = {name: seconds for name, seconds in found.away_s.items() if not names_any(name, hidden)}
@@ -288,7 +310,9 @@ def _shown(
 
 
 def _because_of_it(setting: Setting, actions: Sequence[Text]) -> list[str]:
-    """What the cluster would not do without the act. A reason may count failures, so it is left out."""
+    """Return the actions that the cluster would not take anyway. Their reasons are omitted, because they may contain
+    fail counts.
+    """
     if not actions:
         return []
     anyway = {_bare(text) for text in foreseen(document(setting.whole).root, setting.now).actions}
@@ -300,7 +324,7 @@ def _bare(text: Text) -> str:
 
 
 def _without(text: Text, hidden: frozenset[str]) -> Text | None:
-    """A reason that names something hidden is left out, and so is an action that does."""
+    """Remove the reason from an action's text if it names something hidden. Return None if the action itself does."""
     if not names_any(text.text, hidden):
         return text
     action = _bare(text)
@@ -330,6 +354,7 @@ def _summary(
 
 
 def _left(setting: Setting, act: Act, lines: Sequence[str]) -> tuple[Text, ...]:
+    """Return notes on what remains after the action: the constraints of a move, or cluster-wide maintenance mode."""
     if isinstance(act, Maintenance) and not act.on and (act.resource or act.node):
         is_above = options_at(document(setting.whole), setting.now).maintenance_mode
         return (effect("warning", "stays-maintained", command="crm maintenance off"),) if is_above else ()
@@ -345,7 +370,9 @@ def _left(setting: Setting, act: Act, lines: Sequence[str]) -> tuple[Text, ...]:
 
 
 def _of_word(setting: Setting, act: Act) -> ActPlan:
-    """Answers, fencing and confirmations: the cluster is looked at as it will be then."""
+    """Plan a fencing request, a fencing confirmation or an answer to a question, by simulating the cluster's state
+    afterwards.
+    """
     if acl.is_restricted(document(setting.whole), setting.user, setting.now):
         raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=setting.user))
     match act:
@@ -360,8 +387,11 @@ def _of_word(setting: Setting, act: Act) -> ActPlan:
 
 
 def _of_fencing(setting: Setting, node: str, action: str) -> Effects:
-    """The effects of fencing a node. Those who are left may have no quorum, and a node that boots again takes its services back. Without a
-    device nothing is done."""
+    """Return the effects of fencing a node.
+
+    The remaining nodes may lose quorum, and a node that reboots takes its services back. Without a fence device nothing
+    happens.
+    """
     cib = document(setting.whole)
     has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in setting.whole.promises)
     unfenceable = unfenceable_nodes(cib, setting.now, has_watchdogs=has_watchdogs)
@@ -398,7 +428,9 @@ def _of_answer(setting: Setting, act: Answer) -> ActPlan:
 
 
 def _after(setting: Setting, event: str, node: str, subject: str, back: str = "") -> Effects:
-    """The effects of an event of a node, such as its failure. `back`: the node returns by itself."""
+    """Return the effects of a node event, such as a failure. `rebooting_node` is set if the node will come back by
+    itself.
+    """
     whole, status = document(setting.whole), setting.whole
     ended = held(whole, node) if event == "node-fail" else ()
     if event:

@@ -1,5 +1,7 @@
-"""An act tried on a copy of the cluster's document: its command, what that changes, what it asks of the
-manager besides, and what it says.
+"""Dry run of a console action against a copy of the CIB.
+
+Each action maps to a `crm` or `crm_resource` command, which runs in this process against a stand-in for the manager.
+The result is the changed CIB, the other requests that the command sent, and its warnings.
 """
 
 from __future__ import annotations
@@ -28,17 +30,20 @@ from quorate.tools.pacemaker_commands import execute
 
 from ..values import Act, Cleanup, Clear, Maintenance, Move, Run, Standby
 
-# The command that each act stands for, as words of a command line.
-# Names come from the configuration, so they can be any word. `forever` stands behind the names of nodes because `crm node` would take a
-# last word such as `reboot` for a lifetime; resources are moved and cleaned up by `crm_resource`, as `crm resource` does it itself.
+# The command line (argv) for each action. Names come from the configuration, so they can be any word. `forever` follows
+# a node name because `crm node` would otherwise take a last argument such as `reboot` for a lifetime. Resources are
+# moved and cleaned up with `crm_resource`, which is what `crm resource` calls.
 
 
 Command = tuple[str, ...]
 
 
 def command_of(act: Act) -> Command | None:
-    """The command line that carries out an act. None if the act is no change of the configuration or the status, but a word to the
-    manager."""
+    """Return the command line that executes an action.
+
+    Return None if the action changes neither configuration nor status but is a direct request to the manager, such as
+    fencing.
+    """
     match act:
         case Standby(node=node, on=on):
             return ("crm", "node", "standby" if on else "online", node, "forever")
@@ -78,11 +83,15 @@ _MARK = re.compile(r"^(?:\w+: )?(?:error|warning|note|info): ", re.IGNORECASE)
 
 
 class TrialWire:
-    """Stands for the manager. `cib` is changed; `beside` has what is no change of the configuration, and changes something."""
+    """A stand-in for the connection to the manager.
+
+    Configuration changes are applied to `cib`. Other requests that change something are also collected in
+    `extra_requests`.
+    """
 
     def __init__(self, cib: Cib, reply: protocol.StatusReply, now: int) -> None:
         self.client = "console"
-        self.user = "root"  # what the visitor may do is judged where it is done
+        self.user = "root"  # The real user's permissions are checked when the action is executed.
         self.cib = cib
         self.beside: list[Beside] = []
         self._reply = reply
@@ -168,7 +177,7 @@ class TrialWire:
 
 
 def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
-    """The log entry for a request to clear the history, as the manager makes it."""
+    """Return the log entry that the manager would create for a request to clear the operation history."""
     return entries.HistoryCleared(
         request=request.request,
         node=request.node,
@@ -180,15 +189,15 @@ def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
 
 
 class Tried(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of trying a command. `cib`: afterwards. `warnings`: what the command has said on standard error."""
+    """The result of a command's dry run."""
 
-    cib: Cib
+    cib: Cib  # The CIB after the command.
     beside: tuple[Beside, ...]
-    warnings: tuple[str, ...]
+    warnings: tuple[str, ...]  # The lines that the command wrote to standard error.
 
 
 def tried(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> Tried:
-    """CommandFailed when the command refuses."""
+    """Run a command against a copy of `cib`. Raises CommandFailed if the command fails."""
     wire = TrialWire(cib.copy(), reply, now)
     out, err = io.StringIO(), io.StringIO()
     name, *args = command
@@ -200,19 +209,25 @@ def tried(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTim
     return Tried(cib=wire.cib, beside=tuple(wire.beside), warnings=said)
 
 
-# The difference between the present configuration and a wanted one: as a patch for the manager, and as lines for people.
+# The difference between the current and a target configuration, as a patch for the manager and as readable lines.
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):
-    """`patch` b"": both are the same. It is for this epoch of the configuration; what happens to the status meanwhile does not matter."""
+    """The difference between two configurations. `patch` is empty if they are the same.
+
+    The patch is bound to the current configuration epoch. Status updates in the meantime do not invalidate it.
+    """
 
     patch: bytes = b""
     lines: tuple[str, ...] = ()
 
 
 def difference_between(present: Cib, target: Cib, now: int, *, is_whole: bool) -> Difference:
-    """CommandFailed when the cluster would refuse it. `is_whole`: nothing is hidden in them; else what refers to hidden things would look
-    like a mistake, and only the whole document can tell."""
+    """Return the difference between two CIBs. Raises CommandFailed if the cluster would refuse the change.
+
+    `is_whole` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
+    objects would look like errors, so only the complete CIB can decide.
+    """
     patch = etree.fromstring(diff(present, target))
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")
@@ -220,7 +235,7 @@ def difference_between(present: Cib, target: Cib, now: int, *, is_whole: bool) -
     result = present.copy() if is_whole else target
     if is_whole and (refused := carry_out(result, change_of(xml, now), is_new=True)):
         raise CommandFailed(ExitCode.CONFIG, refused)
-    lines = difference(present, result)  # also without what the cluster puts back
+    lines = difference(present, result)  # Also omits what the cluster would put back.
     return Difference(patch=xml, lines=tuple(lines)) if lines else Difference()
 
 

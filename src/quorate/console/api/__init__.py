@@ -1,4 +1,5 @@
-"""The API for programs, `/api/v1`: the table `rows` has all its operations, from which routes and description are made.
+"""The console's REST API, `/api/v1`.
 
-Within v1 there are additions only. Errors are `application/problem+json` (`console/web`).
+All operations are listed in one table (`ROWS` in `routes`), from which the routes and the OpenAPI description are
+generated. Within v1, changes are additions only. Errors are returned as `application/problem+json` (see `console/web`).
 """

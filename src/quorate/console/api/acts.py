@@ -1,7 +1,9 @@
-"""Acts, and staged changes of the configuration.
+"""API endpoints for actions (standby, move, fence and so on), staged configuration changes and proofs (fault
+simulations).
 
-The body has the fields of the act that are not in the path; it may be missing where none is needed. `?dry_run=true` gives the effects and
-an ETag, and `If-Match` binds the act to it. What is sent twice under one `Idempotency-Key` is done once.
+The request body holds the fields of the action that are not in the path, and may be omitted if none is needed.
+`?dry_run=true` returns the effects and an ETag, and `If-Match` makes the action conditional on that ETag. A request
+that is sent twice with the same `Idempotency-Key` is executed once.
 """
 
 from __future__ import annotations
@@ -37,14 +39,14 @@ from ..values import (
 from .row import ApiCall, Endpoint, Given, Handler, tags_of
 
 KEY_CHARACTERS_MAX = 200
-LOOK_SECONDS = 1.0  # between two looks whether somebody waits
+LOOK_SECONDS = 1.0  # How often to check whether the client is still connected.
 T = TypeVar("T")
 _JSON = msgspec.json.Decoder()
 _TRUE, _FALSE = ("true", "1", "yes"), ("false", "0", "no", "")
 
 
 def _act(kind: type[Act], of: str = "") -> Handler:
-    """The handler for one kind of act. `of`: the field that stands in the path."""
+    """Return the handler for one kind of action. `path_field` names the action's field that is taken from the URL path."""
 
     async def handler(call: ApiCall) -> Given:
         act = _read(call, kind, await call.request.body(), of)
@@ -58,8 +60,9 @@ def _act(kind: type[Act], of: str = "") -> Handler:
 
 
 def fields_of(kind: type[Act], of: str) -> tuple[str, ...]:
-    """What the body may have."""
-    elsewhere = ("node", "resource") if kind is Maintenance else (of,)  # one of both, and each has a path of its own
+    """Return the names of the fields that the request body may contain."""
+    # Maintenance takes a node or a resource, each with its own URL path.
+    elsewhere = ("node", "resource") if kind is Maintenance else (of,)
     return tuple(name for name in kind.__struct_fields__ if name not in elsewhere)
 
 
@@ -81,7 +84,7 @@ def _read(call: ApiCall, kind: type[Act], body: bytes, of: str) -> Act:
             remedy=remedy,
             rc=65,
         )
-    blank = {"confirm": ""} if "confirm" in known else {}  # who only looks at the effects types nothing
+    blank = {"confirm": ""} if "confirm" in known else {}  # A dry run needs no typed confirmation.
     return _converted(blank | given | ({of: call.name(of)} if of else {}), kind)
 
 
@@ -96,7 +99,7 @@ def _converted(given: dict[str, Any], kind: type[Act]) -> Act:
 
 
 def condition(call: ApiCall) -> str:
-    """The ETag to which an act is bound; "" for none."""
+    """Return the ETag from `If-Match` that the action is conditional on, or "" if there is none."""
     tags = [tag for tag in tags_of(call.request.headers.get("if-match", "")) if tag]
     if len(tags) > 1:
         raise Refused(400, "one-etag", "Give one ETag in If-Match: that of the effects", rc=64)
@@ -111,6 +114,7 @@ def _key(call: ApiCall) -> str:
 
 
 def wait_s(call: ApiCall) -> float:
+    """Return the `wait` query parameter in seconds, or 0 if it is absent."""
     text = call.request.query_params.get("wait", "")
     found = parse_interval_ms(text, -1) if text else 0
     if found is None or not 0 <= found <= WAIT_SECONDS_MAX * 1000:
@@ -126,7 +130,7 @@ def _flag(call: ApiCall, name: str) -> bool:
 
 
 async def _while_there(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
-    """What changes nothing is given up when nobody waits for it any more."""
+    """Await `work`, which must have no side effects, and cancel it if the client disconnects."""
     task = asyncio.ensure_future(work)
     try:
         while not (await asyncio.wait([task], timeout=LOOK_SECONDS))[0]:

@@ -1,6 +1,7 @@
-"""The description of the API in OpenAPI 3.1, made from its table and from the types of the values.
+"""The OpenAPI 3.1 description of the API, generated from the endpoint table and the types of the values.
 
-A copy is kept in docs/reference/console-api.json (`make docs`), and a test compares them: within v1 there are additions only.
+A copy is kept in docs/reference/console-api.json (`make docs`). A test compares the two, because changes within v1 must
+be additions only.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ EVENTS = {
 
 
 def description(rows: Sequence[Endpoint]) -> Schema:
+    """Return the OpenAPI document for these endpoints."""
     kinds = {_name_of(row): row.gives for row in rows if row.gives is not None} | {"Problem": Problem}
     found, components = msgspec.json.schema_components(list(kinds.values()), ref_template=_REFERENCE)
     schemas = dict(zip(kinds, found, strict=True))
@@ -108,7 +110,7 @@ _TEXT = {"type": "string"}
 
 
 def _body(row: Endpoint, whole: Schema) -> Schema:
-    """The act without what stands in the path."""
+    """Return the schema of the request body: the action's fields except those in the URL path."""
     names = fields_of(row.takes, row.of)
     found: Schema = {
         "type": "object",
@@ -117,7 +119,7 @@ def _body(row: Endpoint, whole: Schema) -> Schema:
     }
     required = [
         name for name in whole.get("required", ()) if name in names and name != "confirm"
-    ]  # a dry run needs none
+    ]  # A dry run needs no confirmation.
     return found | ({"required": required} if required else {})
 
 

@@ -1,4 +1,7 @@
-"""What can be read: the status and its parts, and the stream of events. All parts of the status come from one look, and have its ETag."""
+"""Read-only API endpoints: the cluster status and its parts, the configuration, and the event stream.
+
+All parts of the status come from one snapshot and carry its ETag.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +27,8 @@ XML = "application/xml"
 
 
 def _part(choose: Callable[[Status, ApiCall], object]) -> Handler:
+    """Return a handler that responds with the part of the status that `choose` selects."""
+
     async def handler(call: ApiCall) -> Given:
         status = await call.cluster.status(call.visitor)
         return Given(value=choose(status, call), etag=status.etag)
@@ -60,12 +65,13 @@ async def _incident(call: ApiCall) -> Given:
 
 
 async def _configuration(call: ApiCall) -> Given:
-    """XML, unless JSON is asked for."""
+    """Return the configuration as XML, or as JSON if the client accepts only that."""
     xml = await call.cluster.configuration(call.visitor)
     accepted = call.request.headers.get("accept", "")
     if "json" not in accepted or "xml" in accepted:
         return Given(value=xml)
-    return Given(value=await asyncio.to_thread(lambda: _plain(etree.fromstring(xml))))  # a large one takes its time
+    # Converting a large CIB is slow.
+    return Given(value=await asyncio.to_thread(lambda: _plain(etree.fromstring(xml))))
 
 
 class XmlElement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -169,15 +175,16 @@ ROWS = (
 )
 
 
-# Server-sent events: `changed` with the ETag of the status. Who gets one reads anew, so no change can be missed.
+# Server-sent events. Each `changed` event carries the ETag of the status. The client then reads the status again, so it
+# cannot miss a change.
 
 
-ALIVE_SECONDS = 15.0  # proxies cut what says nothing
+ALIVE_SECONDS = 15.0  # Proxies close idle connections.
 RETRY_MS = 1_000
 
 
 async def events(cluster: Cluster, request: Request) -> StreamingResponse:
-    """The stream of events for a visitor. A refusal comes before the stream begins."""
+    """Return the event stream for the requesting user. A refusal is raised before the stream begins."""
     found = cluster.events(request.state.visitor)
     first = await anext(found)
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
@@ -196,7 +203,7 @@ async def _lines(first: str, found: AsyncIterator[str]) -> AsyncIterator[bytes]:
                     continue
                 try:
                     yield _event(following.result())
-                except (StopAsyncIteration, Refused):  # the visitor may not see the cluster any more
+                except (StopAsyncIteration, Refused):  # The user may no longer see the cluster.
                     return
                 following = asyncio.ensure_future(anext(found))
         finally:

@@ -1,6 +1,7 @@
-"""What the docs have from the API's table: the description in OpenAPI, and which scope may use which route.
+"""Generates the API's reference documentation: the OpenAPI description, and the table of which scope may use which
+route.
 
-`python -m quorate.console.api.reference JSON PAGE` writes both (`make docs`); tests keep them current.
+`python -m quorate.console.api.reference JSON PAGE` writes both (`make docs`). Tests check that they are up to date.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def table() -> str:
 
 
 def page(text: str) -> str:
-    """The page with its table as it should be."""
+    """Return the text of the documentation page with its route table regenerated."""
     before, _, rest = text.partition(BEGIN)
     _, _, after = rest.partition(END)
     return f"{before}{BEGIN}{table()}{END}{after}"

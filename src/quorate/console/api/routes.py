@@ -1,4 +1,4 @@
-"""The table's rows as routes."""
+"""Turns the API's endpoint table into Starlette routes, and the handlers' results into HTTP responses with ETags."""
 
 from __future__ import annotations
 

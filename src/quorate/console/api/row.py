@@ -1,4 +1,4 @@
-"""One operation of the API, as a row of its table, and what its handler gets and gives."""
+"""The types of the API's endpoint table: an endpoint, and the argument and result of its handler."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ ROOT = "/api/v1"
 
 
 class ApiCall(msgspec.Struct, frozen=True, kw_only=True):
-    """What a handler is given."""
+    """The argument of a handler: the HTTP request, the authenticated user and the cluster."""
 
     cluster: Cluster
     visitor: Visitor
     request: Request
 
     def name(self, of: str) -> str:
-        """The value of a parameter of the path."""
+        """Return the value of a parameter in the URL path."""
         return str(self.request.path_params[of])
 
 
 class Given(msgspec.Struct, frozen=True, kw_only=True):
-    """What a handler gives. `etag` "": made of the value. `status`: of HTTP."""
+    """The result of a handler."""
 
     value: object
-    etag: str = ""
-    status: int = 200
+    etag: str = ""  # If empty, the ETag is computed from `value`.
+    status: int = 200  # The HTTP status code.
     location: str = ""
 
 
@@ -38,23 +38,21 @@ Handler = Callable[[ApiCall], Awaitable[Given]]
 
 
 class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
-    """One operation of the API. `gives`: the type of the answer as JSON; None: nothing, or only what `media` says. `takes`: of the body,
-    without the field `of`, which stands in the path. `scope`: that a token needs. `is_act`: it understands `dry_run`, `wait`, `If-Match`
-    and `Idempotency-Key`."""
+    """One operation of the API."""
 
     method: str
     path: str
     summary: str
     handler: Handler
-    gives: Any = None
-    takes: Any = None
-    of: str = ""
-    scope: Scope = "read"
-    is_act: bool = False
+    gives: Any = None  # The type of the JSON response. None means no body, or only one of type `media`.
+    takes: Any = None  # The type of the request body, which omits the field `path_field`.
+    of: str = ""  # The action's field that is taken from the URL path.
+    scope: Scope = "read"  # The scope that a token needs.
+    is_act: bool = False  # Whether it accepts `dry_run`, `wait`, `If-Match` and `Idempotency-Key`.
     media: str = "application/json"
     status: int = 200
 
 
 def tags_of(header: str) -> list[str]:
-    """The ETags of a condition; whether they are called weak does not matter here."""
+    """Return the ETags in a conditional header. Weak and strong ETags are treated alike."""
     return [tag.strip().removeprefix("W/") for tag in header.split(",")]

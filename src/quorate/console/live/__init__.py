@@ -1,1 +1,1 @@
-"""The way to the manager of this node: one connection, few questions, answers for everybody."""
+"""The console's access to this node's manager. All users share one connection and the results of a few queries."""

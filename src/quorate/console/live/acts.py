@@ -1,6 +1,8 @@
-"""Acts and staged changes: worked out on the present cluster, compared with what the visitor has seen, and done.
+"""Executes console actions and staged changes on the live cluster.
 
-Decided here: what an ETag binds to, and that a key of a request stands for one act only.
+An action is planned against the current state, compared by ETag with the effects that the user previewed, and then
+submitted to the manager. This module decides what an ETag guarantees, and ensures that an idempotency key is used for
+only one action.
 """
 
 from __future__ import annotations
@@ -36,23 +38,25 @@ from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused, 
 from .visible_status import StatusViewer, VisibleStatus, local_now, only_its_incident, person, require, seconds
 from .workers import Bench, Proofs, Workers
 
-# What was decided is given to the manager, once.
-# A request has an id that is made of the user and his key. When its answer is lost, the manager is asked what became of it, and only what
-# it does not know is sent again.
+# Each planned request is executed by the manager at most once. Its id is derived from the user and the idempotency key.
+# If the reply is lost, the manager is asked for the outcome, and the request is sent again only if the manager does not
+# know it.
 
 
-CHANGE_SECONDS = 40.0  # the manager itself answers sooner
+CHANGE_SECONDS = 40.0  # The manager itself answers sooner than this.
 FENCING_SECONDS = 150.0
-LOST_SECONDS = 10.0  # for so long a manager that has ended is waited for
+LOST_SECONDS = 10.0  # How long to wait for a manager that has exited to come back.
 COMMAND_MAX = 1_000
 
 
 class Submitter:
+    """Submits requests to the manager, and finds out their outcome if a reply is lost."""
+
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
 
     async def patch(self, id: str, patch: bytes, words: str, who: VisibleStatus) -> None:
-        """Apply a patch to the configuration, as a whole or not at all. Raises Refused."""
+        """Apply a patch to the configuration atomically. Raises Refused."""
         await self.send(
             id, protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=words[:COMMAND_MAX]), who
         )
@@ -74,7 +78,10 @@ class Submitter:
             raise refused(answer)
 
     async def fate(self, id: str, proof: str, deadline: float = 0.0) -> bool:
-        """Whether it is known to be done. Raises Refused for one that was refused, or when nobody knows."""
+        """Ask the manager whether it has executed the request with this id.
+
+        Raises Refused if the request was refused, or if the manager does not answer by `deadline`.
+        """
         while True:
             try:
                 answer = await self._connection.ask(
@@ -93,12 +100,12 @@ class Submitter:
             return bool(found.get("known"))
 
     async def idle(self, wait_s: float, proof: str) -> bool:
-        """Whether the cluster has nothing left to do within that time."""
+        """Wait up to `wait_s` seconds for the cluster to become idle, and return whether it did."""
         try:
             wait = protocol.WaitIdle(serial=0, timeout_ms=int(wait_s * 1000), user=OWN, client=CLIENT)
             answer = await self._connection.ask(wait, wait_s + 5, proof)
         except ManagerSilent:
-            return False  # the act is done all the same
+            return False  # The action has been executed regardless.
         return isinstance(answer, protocol.Reply) and answer.rc == 0
 
 
@@ -112,10 +119,13 @@ Work = Callable[[], Coroutine[Any, Any, None]]
 KEYS_MAX = 1_000
 WAIT_SECONDS_MAX = 300.0
 OVERTAKEN = 412
-ATTEMPTS = 4  # of an act whose effects are still the same while others change the configuration
+# How often an action is tried if the configuration changes concurrently but its effects stay the same.
+ATTEMPTS = 4
 
 
 class Acts:
+    """Previews and executes actions, staged changes and proofs (fault simulations) on behalf of console users."""
+
     def __init__(
         self,
         viewer: StatusViewer,
@@ -130,7 +140,8 @@ class Acts:
         self._settings = settings
         self._changes = Changes(store)
         self._proofs = Proofs(clock.wall)
-        self._asked: dict[str, tuple[str, asyncio.Task[Done]]] = {}  # id of a request -> what it is about, and its work
+        # Request id -> (what it is about, the task that executes it).
+        self._asked: dict[str, tuple[str, asyncio.Task[Done]]] = {}
 
     async def close(self) -> None:
         await self._proofs.close()
@@ -141,7 +152,7 @@ class Acts:
         return (await self._worked_out(who, self._bench(act), plan, setting, act)).effects
 
     async def do(self, who: Visitor, act: Act, *, etag: str, request: str, wait_s: float) -> Done:
-        """One that was begun is done to its end, whatever becomes of who has asked."""
+        """Execute an action. Once started, it runs to completion even if the caller disconnects."""
         _may_act(who, act)
         id = digest((who.user, who.incident, request or request_id()))
         return await self._once(
@@ -149,7 +160,7 @@ class Acts:
         )
 
     async def _do(self, who: Visitor, act: Act, etag: str, id: str, *, is_again: bool) -> None:
-        sight = await self._sight(who)  # a manager that is down is told as such
+        sight = await self._sight(who)  # If the manager is down, this reports it as such.
         if is_again and await self._is_done(id, who.proof):
             return
         for attempt in _attempts(id):
@@ -159,7 +170,7 @@ class Acts:
                 raise refused_with(107, say("reasons.type-name", node=found.confirm))
             if not (
                 is_again and any(fence.id == id for fence in sight.whole.fences)
-            ):  # else the manager says what became of it
+            ):  # If this fencing has already begun, the manager reports its outcome.
                 _compare(etag, found.effects)
             try:
                 return await self._carry_out(
@@ -171,7 +182,7 @@ class Acts:
             sight = await self._sight(who)
 
     async def _is_done(self, id: str, proof: str) -> bool:
-        """Whether any attempt of this request was carried out. Raises Refused."""
+        """Return whether any attempt of this request was executed. Raises Refused."""
         for attempt in _attempts(id):
             try:
                 return await self._submitter.fate(attempt, proof)
@@ -181,7 +192,9 @@ class Acts:
         return False
 
     async def _carry_out(self, found: ActPlan, sight: VisibleStatus, id: str, by: str) -> None:
-        """Send the requests of a plan. The last request has the id itself: who knows it knows that all is done."""
+        """Send the requests of a plan. The last one gets `id` itself, so if the manager knows that id, the whole plan
+        was executed.
+        """
         left = len(found.beside)
         if found.patch:
             await self._submitter.patch(f"{id}-{left}" if left else id, found.patch, found.words, sight)
@@ -193,6 +206,9 @@ class Acts:
             await self._submitter.send(own, each, sight)
 
     async def _once(self, id: str, subject: str, work: Work, wait_s: float, who: Visitor) -> Done:
+        """Run `work` unless it has already been started under this id, and return its result. Optionally wait for the
+        cluster to be idle.
+        """
         known = self._asked.get(id)
         if known is not None and known[0] != subject:
             raise Refused(
@@ -216,7 +232,7 @@ class Acts:
         try:
             await work()
         except BaseException:
-            self._asked.pop(id, None)  # the next one with this key tries anew
+            self._asked.pop(id, None)  # The next request with this key tries again.
             raise
         version = document((await self._sight(who)).whole).version
         return Done(
@@ -238,7 +254,7 @@ class Acts:
         return await self._worked_out(who, self._workers.documents, as_value, self._found(setting, name), setting)
 
     def _found(self, setting: Setting, name: str) -> StagedChange:
-        """The staged change of this name. Raises Refused."""
+        """Return the staged change with this id. Raises Refused."""
         try:
             return self._changes.find(setting, name)
         except CommandFailed as failure:
@@ -268,7 +284,7 @@ class Acts:
         self._changes.drop(name)
 
     async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
-        """The known proofs. Those of staged changes are shown only to a visitor who may see these."""
+        """Return the known proofs. A proof of a staged change is included only if the user may see that change."""
         require(who, "read")
         setting = await self._seeing_all(who)
         epoch = _epoch(setting)
@@ -291,6 +307,7 @@ class Acts:
         return self._proofs.begin(task, name, _epoch(setting), person(who))
 
     async def _seeing_all(self, who: Visitor) -> Setting:
+        """Return the planning context. Raises Refused if ACLs hide any node or resource from the user."""
         setting = self._setting(await self._viewer.sight(who))
         if await asyncio.to_thread(setting.hidden):
             raise Refused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
@@ -306,7 +323,7 @@ class Acts:
             raise refused_with(failure.code, said_by(failure)) from None
 
     async def _sight(self, who: Visitor) -> VisibleStatus:
-        """The cluster as the visitor sees it, not older than the question."""
+        """Return the cluster as the user sees it, from a status that is no older than this call."""
         return await self._viewer.sight(who, since=seconds(), of_incident=True)
 
     def _setting(self, sight: VisibleStatus) -> Setting:
@@ -325,12 +342,14 @@ def _epoch(setting: Setting) -> str:
 
 
 def _attempts(id: str) -> list[str]:
-    """The ids of their requests: the manager remembers what it has refused."""
+    """Return a distinct request id for each attempt, because the manager remembers the ids that it has refused."""
     return [id, *(f"{id}+{number}" for number in range(1, ATTEMPTS))]
 
 
 def _may_act(who: Visitor, act: Act) -> None:
-    """Raise Refused unless the visitor may do this act. The link of an alert may give the one answer about its node."""
+    """Raise Refused unless the user may execute this action. The signed link in an alert may only answer the question
+    about its node.
+    """
     if not who.incident:
         require(who, "operate")
     elif not isinstance(act, Answer) or act.word not in ANSWERS_BY_LINK or who.incident != incident_of(act.question):

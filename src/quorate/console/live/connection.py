@@ -1,7 +1,9 @@
-"""One connection for all visitors, through the courier to the manager: any number of requests at once, and word of each change.
+"""The console's connection to the manager, shared by all users.
 
-It is made when it is needed and anew after it broke. Who waits for an answer then hears `ManagerSilent`. Whether a change was made is asked
-for by its id (`core/manager/clients/open_requests`).
+It passes through the peer RPC service, carries any number of concurrent requests, and receives a notification of each
+change in the cluster. It is opened on demand, and again after it breaks. When it breaks, pending requests fail with
+`ManagerUnavailable`; the caller can then ask by request id whether its change was made
+(`core/manager/clients/open_requests`).
 """
 
 from __future__ import annotations
@@ -24,12 +26,12 @@ from ..cluster import Refused
 from ..reading.texts import quoted
 
 CLIENT = "console"
-OWN = "root"  # as whom the console itself reads the status, though it is shown no secrets
+OWN = "root"  # The user as which the console itself reads the status. It still receives no secrets.
 CONNECT_SECONDS = 5.0
 
 
 class ManagerSilent(Exception):
-    """The manager does not answer. `said`: one sentence."""
+    """The manager does not answer. `said` is the reason, as one sentence for the user."""
 
     def __init__(self, said: Said) -> None:
         super().__init__(in_words(said))
@@ -37,8 +39,10 @@ class ManagerSilent(Exception):
 
 
 class ManagerConnection:
-    """The console's connection to the manager. `changed` is called after each change of the cluster, when a connection was made, and when
-    it was lost."""
+    """The console's connection to the manager.
+
+    `on_change` is called after each change in the cluster, when the connection is established, and when it is lost.
+    """
 
     def __init__(self, socket: Path, changed: Callable[[], None]) -> None:
         self._path = socket
@@ -54,8 +58,10 @@ class ManagerConnection:
         return self._writer is not None
 
     async def ask(self, request: visits.Request, seconds: float, proof: str = "") -> protocol.Answer:
-        """Send a request, and return its answer. The serial is set here. `proof`: of the visitor for whom it is asked. Raises
-        ManagerSilent."""
+        """Assign a serial number to a request, send it, and return the answer.
+
+        `proof` is the credential of the user on whose behalf it is sent. Raises ManagerUnavailable.
+        """
         if proof:
             request = visits.For(proof=proof, request=cast(protocol.Request, request))
         writer = await self._open()
@@ -105,7 +111,7 @@ class ManagerConnection:
             while True:
                 self._take(protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX)))
         except (OSError, asyncio.IncompleteReadError):
-            pass  # the manager ends, or has ended
+            pass  # The manager is exiting or has exited.
         except msgspec.MsgspecError as error:
             cause = say("reasons.no-sense-so", why=str(error))
         finally:
@@ -125,7 +131,7 @@ class ManagerConnection:
             future.set_result(answer)
         elif (
             isinstance(answer, protocol.Reply) and answer.serial == 0
-        ):  # the last words of a manager that refuses the connection
+        ):  # The manager is refusing the connection, and this reply says why.
             for other in self._waiting.values():
                 if not other.done():
                     other.set_exception(ManagerSilent(answer.message))
@@ -136,7 +142,7 @@ def _lost(error: OSError | None) -> Sentence:
     return say("reasons.manager-lost-why", why=why) if why else say("reasons.manager-lost")
 
 
-# What the manager and the commands refuse, as HTTP has it: Pacemaker's exit code gives the status.
+# Refusals by the manager and by commands become HTTP errors. Pacemaker's exit code determines the status code.
 
 
 STATUSES: Mapping[int, int] = {
@@ -151,11 +157,13 @@ STATUSES: Mapping[int, int] = {
     ExitCode.TEMPFAIL: 503,
     ExitCode.INDETERMINATE: 504,
     ExitCode.TIMEOUT: 504,
-}  # all others: it cannot be done at present
+}  # Any other exit code gives 409: the request cannot be executed now.
 
 
 def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
-    """The refusal for an exit code and a reason. It may quote what was refused, and so a secret."""
+    """Return the refusal for an exit code and a reason. The reason may quote the refused input, so secrets in it are
+    masked.
+    """
     try:
         code = ExitCode(rc).name.lower().replace("_", "-")
     except ValueError:
@@ -164,7 +172,7 @@ def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
 
 
 def refused(answer: protocol.Answer) -> Refused:
-    """The refusal for an answer that is not the one that was asked for."""
+    """Return the refusal for an answer that reports an error or has an unexpected type."""
     if isinstance(answer, protocol.Reply):
         return refused_with(answer.rc, answer.said or answer.message or say("reasons.refused"))
     return Refused(503, "protocol", say("reasons.no-sense"), rc=76)

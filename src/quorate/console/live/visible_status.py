@@ -1,7 +1,8 @@
-"""What a visitor may see of the cluster: a visitor is shown what the manager tells in his name.
+"""The cluster status as each console user may see it: what the manager returns for a query in that user's name.
 
-Decided here: who shares a look, and what is known of the rest. For the effects of an act, a visitor whom access lists restrict needs the
-whole cluster: that is what the console itself is shown, without secrets. Who came by the link of an alert sees its incident alone.
+This module caches the status and decides which users share a cache. To predict the effects of an action for a user who
+is restricted by ACLs, the whole cluster is needed too; for that the console uses its own view, which has no secrets. A
+client that came through the signed link in an alert sees only that incident.
 """
 
 from __future__ import annotations
@@ -27,9 +28,9 @@ from ..reading.look import ClusterSnapshot, look
 from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused
 from .workers import Turns
 
-# Looks at the cluster, shared by all visitors who see the same.
-# Decided here: how often the manager is asked (once in `LOOK_SECONDS`, whatever the number of visitors), and when a reading is made anew:
-# for each version of what the manager tells once, and after `OLD_SECONDS` because of what hangs on the time of day.
+# Users who see the same status share one cache. The manager is queried at most once every `POLL_SECONDS` per cache,
+# however many users there are. A value derived from the status is computed once for each version of it, and again after
+# `MAX_AGE_SECONDS`, because some values depend on the time of day.
 
 
 LOOK_SECONDS = 0.25
@@ -41,13 +42,16 @@ _REASONS = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
 
 
 class StatusCache:
-    """Asks the manager for the status, and caches it with what is read from it. `reasons`: turns at the scheduler, of all caches
-    together. `user`, `proof`: of a visitor who sees the same as all for whom this looks; "": what the console itself is shown."""
+    """Queries the manager for the status, and caches the reply and the values derived from it.
+
+    `scheduler_queue` is shared by all caches and serializes their scheduler runs. `user` and `proof` (the credential)
+    belong to one of the users who share this cache. An empty `proof` means the console's own view.
+    """
 
     def __init__(self, connection: ManagerConnection, reasons: Turns) -> None:
         self._connection = connection
         self.user, self.proof = OWN, ""
-        self.asked_with = ""  # whose proof was sent last
+        self.asked_with = ""  # The credential that was sent with the last query.
         self._reply: protocol.StatusReply | None = None
         self._asked_at = 0.0
         self._read_at = 0.0
@@ -56,8 +60,11 @@ class StatusCache:
         self._reasons = reasons
 
     async def reply(self, since: float = 0.0) -> protocol.StatusReply:
-        """The same object as before while nothing has changed. `since`: it was asked for later than that, by `seconds`. Raises Refused,
-        ManagerSilent."""
+        """Return the status. The same object is returned for as long as nothing changes.
+
+        The reply is to a query made no earlier than `since` (see `monotonic_seconds`). Raises Refused or
+        ManagerUnavailable.
+        """
         while True:
             is_young = seconds() - self._asked_at < LOOK_SECONDS and self._asked_at >= since
             if self._reply is not None and self._connection.is_open and is_young:
@@ -88,18 +95,23 @@ class StatusCache:
     async def reading(
         self, reply: protocol.StatusReply, key: Hashable, make: Callable[[], T], *, long_for: str = ""
     ) -> T:
-        """What `make` gives for this reply, made once for all who ask with the same key, beside the event loop. `long_for`: it asks the
-        scheduler, for this person. Raises Refused when too many of his wait."""
+        """Return the result of `compute` for this reply. It runs in a thread, once for all callers with the same key.
+
+        If `compute` runs the scheduler, `queue_key` names the user in whose turn it runs. Raises Refused if that user
+        has too many requests waiting.
+        """
         work = partial(self._reasoned, long_for) if long_for else asyncio.to_thread
         found = self._readings.get(key) if reply is self._reply else None
-        if reply is not self._reply:  # it has been overtaken while somebody thought about it
+        if reply is not self._reply:  # A newer reply has arrived in the meantime.
             return await work(make)
         if found is None:
             found = self._readings[key] = asyncio.ensure_future(work(make))
         return cast(T, await asyncio.shield(found))
 
     async def _reasoned(self, person: str, make: Callable[[], T]) -> T:
-        """Each asks the scheduler many times: one after another, so that neither the status nor an act waits for them."""
+        """Run a computation that calls the scheduler many times. These run one at a time, so that they delay neither
+        the status nor actions.
+        """
         async with self._reasons.of(person):
             return await asyncio.get_running_loop().run_in_executor(_REASONS, make)
 
@@ -109,16 +121,18 @@ def local_now() -> LocalTime:
 
 
 def seconds() -> float:
-    """The time in seconds on the clock by which looks are counted."""
+    """Return the time in seconds on the clock that status queries are timed by."""
     return clock.now() / 1e9
 
 
-LOOKOUTS_MAX = 32  # of restricted users; each keeps a document
+LOOKOUTS_MAX = 32  # Each cache of a restricted user holds its own CIB.
 _SCOPES: tuple[Scope, ...] = ("read", "operate", "configure")
 
 
 class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The status as a whole, and as one visitor sees it. `seen` is `whole` for who may read everything."""
+    """The complete status, and the status as one user sees it. For a user who may read everything, `seen` is the same
+    object as `whole`.
+    """
 
     whole: StatusReply
     seen: StatusReply
@@ -128,6 +142,8 @@ class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StatusViewer:
+    """Gives each user the status from the cache that matches their permissions."""
+
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
         self._reasons = Turns(1)
@@ -135,16 +151,19 @@ class StatusViewer:
         self._restricted: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
 
     async def reply(self, since: float = 0.0) -> StatusReply:
-        """What the console itself is shown. `since`: not older than that (`seconds`). Raises Refused."""
+        """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises Refused."""
         return await _told(self._own, since)
 
     async def shown(self, who: Visitor, since: float) -> StatusReply:
-        """The status as `reply` gives it, but as a visitor is shown it."""
+        """Return the status like `reply`, but as this user sees it."""
         return await _told(self._cache_of(who), since, who.proof)
 
     async def sight(self, who: Visitor, *, since: float = 0.0, of_incident: bool = False) -> VisibleStatus:
-        """The cluster as the visitor sees it, and as a whole. Raises Refused for who may read nothing. `of_incident`: what is looked for is
-        open to the link of an alert."""
+        """Return the status both complete and as the user sees it.
+
+        `allow_alert_link` also admits a client that came through the signed link in an alert. Raises Refused if the
+        user may read nothing.
+        """
         cache = self._cache_of(who, of_incident=of_incident)
         user = OWN if cache is self._own else who.user
         if not _is_restricted(who) or cache is self._own:
@@ -153,7 +172,7 @@ class StatusViewer:
             whole = await self.reply(since)
             seen = await _told(
                 cache, seconds(), who.proof
-            )  # the later one: a change that is made for an older document is refused
+            )  # Query this one last: a change that is based on an older CIB would be refused.
         return VisibleStatus(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
 
     async def read(
@@ -165,16 +184,22 @@ class StatusViewer:
         of_incident: bool = False,
         is_long: bool = False,
     ) -> T:
-        """What `make` reads, once for each version of what is shown."""
+        """Return the result of `compute` on the user's view, computed once for each version of the status.
+
+        Set `is_long` if `compute` runs the scheduler.
+        """
         cache = self._cache_of(who, of_incident=of_incident)
         return await _read(cache, key, make, proof=who.proof, long_for=person(who) if is_long else "")
 
     async def read_all(self, key: Hashable, make: Callable[[ClusterSnapshot], T]) -> T:
-        """Read as `read` does, but from what the console itself is shown."""
+        """Work like `read`, but on the console's own view."""
         return await _read(self._own, key, make)
 
     def _cache_of(self, who: Visitor, *, of_incident: bool = False) -> StatusCache:
-        """The cached status for a visitor's rights. Raises Refused for who may see one incident only."""
+        """Return the cache for the user's permissions.
+
+        Raises Refused if the client may see only one incident, unless `allow_alert_link` is set.
+        """
         if of_incident and who.incident:
             return self._own
         if who.incident:
@@ -189,7 +214,7 @@ class StatusViewer:
                 if rights in self._restricted
                 else StatusCache(self._connection, self._reasons)
             )
-            self._restricted[rights] = found  # behind the others
+            self._restricted[rights] = found  # Move it to the end, as the most recently used.
             while len(self._restricted) > LOOKOUTS_MAX:
                 del self._restricted[next(iter(self._restricted))]
         found.user, found.proof = who.user, who.proof
@@ -197,7 +222,7 @@ class StatusViewer:
 
 
 def person(who: Visitor) -> str:
-    """Whose work this is; all who have the link of an alert are one."""
+    """Return the key under which this user's work is queued. All holders of the same alert link count as one user."""
     return who.user or f"the link of {who.incident}"
 
 
@@ -209,8 +234,11 @@ async def _read(
 
 
 async def _told(cache: StatusCache, since: float, proof: str = "") -> StatusReply:
-    """The status that a cache has or asks for. `proof`: of who wants to see it. Somebody else may have asked for all, whose session has
-    just ended. Raises Refused."""
+    """Return the status from a cache, which queries the manager if necessary. Raises Refused.
+
+    The shared query may have been sent with the credential of another user whose session has just ended. In that case
+    it is repeated with `proof`, the caller's credential.
+    """
     try:
         try:
             return await cache.reply(since)
@@ -232,7 +260,7 @@ def _is_restricted(who: Visitor) -> bool:
 
 
 def require(who: Visitor, scope: Scope) -> None:
-    """Check that the visitor has a scope. Raises Refused for one with a narrower scope."""
+    """Raise Refused if the user's scope is narrower than `scope`."""
     if who.incident:
         raise only_its_incident(who)
     if _SCOPES.index(who.scope) < _SCOPES.index(scope):

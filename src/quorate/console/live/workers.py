@@ -1,7 +1,7 @@
-"""What takes its time is worked out in processes of its own, so that the heavy work of one person holds up nobody else.
+"""Runs the console's slow computations in separate processes, so that one user's heavy request delays nobody else.
 
-Decided here: how much is worked out at once, whose turn it is, and when work is given up. Each process ends with its work, with its time,
-or with the console.
+This module decides how many jobs run at once, in which order, and when a job is abandoned. A worker process exits when
+its job is done, when its time is up, or when the console exits.
 """
 
 from __future__ import annotations
@@ -33,17 +33,19 @@ from ..cluster import CommandRefused, Refused
 from ..values import Proof
 
 T = TypeVar("T")
-WAITING_MAX = 20  # of one person
+WAITING_MAX = 20  # Per user.
 ACT_SECONDS, DOCUMENT_SECONDS = 300, 30
-MEMORY_BYTES_MAX = 2 * 1024**3  # of a process, and so of a frame to or from it
+MEMORY_BYTES_MAX = 2 * 1024**3  # Per process, and therefore also per frame to or from it.
 _HUMBLE, _WORST = (
     10,
     1000,
-)  # a process that works on a document is the last at the processor, and the first to end when memory runs out
+)  # A process that works on an uploaded document gets the CPU last, and is killed first when memory runs out.
 
 
 class Turns:
-    """Turns at some work: at most `at_once`, and one of each person. So nobody waits for more than one piece of work of another's."""
+    """Admits at most `concurrency` jobs at a time, and one per user. No user waits for more than one job of each other
+    user.
+    """
 
     def __init__(self, at_once: int) -> None:
         self._places = asyncio.Semaphore(at_once)
@@ -51,12 +53,12 @@ class Turns:
         self._waiting: Counter[str] = Counter()
 
     def waiting(self, person: str) -> int:
-        """How much of it waits or is being done."""
+        """Return how many jobs of this user are waiting or running."""
         return self._waiting[person]
 
     @contextlib.asynccontextmanager
     async def of(self, person: str) -> AsyncIterator[None]:
-        """Wait for a person's turn, and hold it. Raises Refused for one who has too much waiting."""
+        """Wait for a slot for this user, and hold it. Raises Refused if the user has too many jobs waiting."""
         if self._waiting[person] >= WAITING_MAX:
             raise Refused(503, "busy", say("reasons.questions"), rc=11)
         self._waiting[person] += 1
@@ -70,7 +72,7 @@ class Turns:
 
 
 class Bench:
-    """A kind of work: `seconds` for each piece. `is_humble`: others come first at the processor."""
+    """The queue and limits for one kind of job. `seconds` is the time limit of each job."""
 
     def __init__(self, at_once: int, seconds: int, *, is_humble: bool = False) -> None:
         self.turns = Turns(at_once)
@@ -79,27 +81,33 @@ class Bench:
 
 
 class Workers:
-    """The processes that work out acts, in three pools. `words`: to the manager, such as to fence a node. `acts`: changes of the cluster,
-    which cost no more than the cluster is large. `documents`: what a person has written."""
+    """The worker processes that plan actions and changes, with a queue for each of three kinds of job."""
 
     def __init__(self) -> None:
-        self.words = Bench(1, ACT_SECONDS)
+        self.words = Bench(1, ACT_SECONDS)  # Direct requests to the manager, such as fencing a node.
+        # Changes to the cluster, whose cost depends only on the size of the cluster.
         self.acts = Bench(2, ACT_SECONDS)
+        # Configurations that a user has uploaded.
         self.documents = Bench(PROCESSES_MAX - 3, DOCUMENT_SECONDS, is_humble=True)
         self._pool: WorkerPool | None = None
 
     def begin(self) -> None:
-        """Start the process that forks the workers. Call it while this process has no thread, and no right that the work should not have.
-        Without it, all is worked out in threads."""
+        """Start the process that forks the workers. Without it, all jobs run in threads.
+
+        Call this while the process has no threads yet, and no privilege that the jobs should not have.
+        """
         self._pool = WorkerPool.begin(_serve)
 
     def close(self) -> None:
-        """What is still being worked out comes to its end."""
+        """Close the pool. Jobs that are still running run to completion."""
         if self._pool is not None:
             self._pool.close()
 
     async def do(self, bench: Bench, person: str, work: Callable[..., T], *given: object) -> T:
-        """`work(*given)`: a function of a module. Raises Refused, and CommandFailed as `work` does."""
+        """Run `work(*args)` in a worker process. `work` must be a module-level function.
+
+        Raises Refused, and CommandFailed if `work` does.
+        """
         async with bench.turns.of(person):
             ours, theirs = socket.socketpair()
             with theirs:
@@ -113,8 +121,10 @@ class Workers:
 
 
 async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> object:
-    """Send work to a worker process, and return its result. Raises Refused and CommandFailed. The process ends with this, also in the
-    middle of its work."""
+    """Send a job to a worker process, and return its result. Raises Refused and CommandFailed.
+
+    The process is killed when this function returns or is cancelled, even in the middle of the job.
+    """
     process = -1
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     try:
@@ -140,7 +150,7 @@ async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> ob
 
 
 def _serve(connection: socket.socket, limits: bytes) -> None:
-    """Do one piece of work under limits, in a process that ends afterwards."""
+    """Run one job under resource limits, in a worker process that exits afterwards."""
     connection.sendall(frames.frame(b"%d" % os.getpid()))
     seconds, is_humble = map(int, limits.split())
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -157,13 +167,14 @@ def _serve(connection: socket.socket, limits: bytes) -> None:
         outcome = "refused", (failure.code, said_by(failure))
     except MemoryError:
         return
-    except Exception as error:  # a mistake of ours: the console's log tells it
+    except Exception as error:  # A bug. It appears in the console's log.
         outcome = "failed", f"{type(error).__name__}: {error}"
     connection.sendall(frames.frame(pickle.dumps(outcome)))
 
 
-# The proofs that this console has computed, and those that are under way.
-# Decided here: one at a time, for `PROOF_SECONDS_MAX` at most, one of each person, and `PROOFS_MAX` results. The manager has no part in it.
+# Proofs (simulations of every single fault) that this console has computed or is computing. They run one at a time, for
+# at most `PROOF_SECONDS_MAX` each. A user may have one pending, and `PROOFS_MAX` results are kept. The manager is not
+# involved.
 
 
 PROOF_SECONDS_MAX = 900.0
@@ -172,20 +183,23 @@ PROOF_WORKER = tuple(python.module("quorate.console.proving.worker"))
 
 
 class Proofs:
-    """The proofs that run or are kept. `now` gives wall seconds."""
+    """The running and finished proofs. `now` returns wall-clock seconds."""
 
     def __init__(self, now: Callable[[], int]) -> None:
         self._now = now
         self._kept: dict[str, Proof] = {}
         self._turns = Turns(1)
-        self._tasks: dict[str, asyncio.Task[None]] = {}  # by person
+        self._tasks: dict[str, asyncio.Task[None]] = {}  # By user.
 
     def known(self) -> tuple[Proof, ...]:
-        """The newest first."""
+        """Return the proofs, newest first."""
         return tuple(reversed(self._kept.values()))
 
     def begin(self, task: Task, change: str, version: str, person: str) -> Proof:
-        """Begin a proof. `change`: which one is proved; "": the present configuration. It waits for those of others. Raises Refused."""
+        """Start a proof, which waits its turn behind those of other users. Raises Refused.
+
+        `change` is the id of the staged change to prove, or "" for the current configuration.
+        """
         before = self._kept.get(change)
         if (
             person in self._tasks
@@ -193,7 +207,7 @@ class Proofs:
             or (before is not None and before.state == "running")
         ):
             raise Refused(409, "busy", say("reasons.proof-busy"), rc=11)
-        self._kept.pop(change, None)  # the new one takes its place behind the others
+        self._kept.pop(change, None)  # The new proof goes to the end of the order.
         found = self._kept[change] = Proof(change=change, version=version, state="running", began_at=self._now())
         while len(self._kept) > PROOFS_MAX:
             del self._kept[next(name for name, each in self._kept.items() if each.state != "running")]
@@ -229,7 +243,10 @@ class Proofs:
 
 
 async def _computed(task: Task) -> ProofResult:
-    """Compute a proof in a process of its own. Raises OSError, MsgspecError. The process and those that it has forked end with this."""
+    """Compute a proof in a separate process. Raises OSError or MsgspecError.
+
+    The process and its children are killed when this function returns or is cancelled.
+    """
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
         *PROOF_WORKER,
@@ -248,5 +265,5 @@ async def _computed(task: Task) -> ProofResult:
         try:
             os.killpg(process.pid, signal.SIGKILL)
         except ProcessLookupError:
-            pass  # all have ended
+            pass  # All of them have already exited.
         await process.wait()

@@ -1,1 +1,3 @@
-"""What Prometheus scrapes: `/metrics`, under the names of ClusterLabs' ha_cluster_exporter, and quorate's own beside them."""
+"""The Prometheus endpoint `/metrics`. It serves the metrics of ClusterLabs' ha_cluster_exporter under the same names,
+plus quorate's own.
+"""

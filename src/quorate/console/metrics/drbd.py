@@ -1,4 +1,4 @@
-"""The metrics of DRBD, from what `drbdsetup status --json` prints on this node, or from /proc/drbd."""
+"""DRBD metrics, from the output of `drbdsetup status --json` on this node or from /proc/drbd."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ class DrbdDevice(msgspec.Struct, frozen=True, rename="kebab"):
     bm_writes: int = 0
     upper_pending: int = 0
     lower_pending: int = 0
-    quorum: bool = True  # DRBD 8 has none
+    quorum: bool = True  # DRBD 8 has no quorum.
 
 
 class PeerDevice(msgspec.Struct, frozen=True, rename="kebab"):
     volume: int
     peer_disk_state: str = "Unknown"
-    peer_client: bool = False  # it has no disk on purpose
+    peer_client: bool = False  # The peer is intentionally diskless.
     percent_in_sync: float = 0
     received: int = 0
     sent: int = 0
@@ -55,14 +55,15 @@ class DrbdResource(msgspec.Struct, frozen=True):
 
 
 class Drbd(msgspec.Struct, frozen=True, kw_only=True):
-    """`drbd8_resources` None: the command failed. `split_brains`: resource and volume, as a handler of DRBD has noted them."""
+    """The state of DRBD on this node."""
 
-    resources: tuple[DrbdResource, ...] | None = None
+    resources: tuple[DrbdResource, ...] | None = None  # None if the status could not be read.
+    # (resource, volume) pairs, as recorded by DRBD's split-brain handler.
     split_brains: tuple[tuple[str, str], ...] = ()
 
 
 def resources_of(output: bytes) -> tuple[DrbdResource, ...] | None:
-    """The resources in the status that DRBD prints. None for what is not the expected JSON."""
+    """Parse the output of `drbdsetup status --json`. Return None if it is not the expected JSON."""
     try:
         return decode_json(output, tuple[DrbdResource, ...])
     except msgspec.DecodeError:
@@ -150,8 +151,8 @@ def _connection(sheet: Sheet, resource: str, connection: DrbdConnection) -> None
             sheet.put(family, getattr(device, field), resource=resource, peer_node_id=peer, volume=volume)
 
 
-# What DRBD 8.4 tells of its volumes in /proc/drbd. Debian and Ubuntu have it in their kernels.
-# Source: Linux, drivers/block/drbd/drbd_proc.c. There is one peer, and it has no number.
+# DRBD 8.4, which is in the kernels of Debian and Ubuntu, reports its volumes in /proc/drbd. It has a single peer, which
+# has no node id. Source: Linux, drivers/block/drbd/drbd_proc.c.
 
 
 _DEVICE = lazy_pattern(r"^ *(\d+): (cs:\S+ ro:\S+ ds:.*(?:\n +(?!\d+: ).*)*)", re.MULTILINE)
@@ -159,7 +160,7 @@ _PAIR = lazy_pattern(r"\b([a-z]+):(\S+)")
 
 
 def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
-    """The resources that /proc/drbd lists. None where DRBD 8 does not run."""
+    """Return the resources that /proc/drbd lists, or None if DRBD 8 is not loaded."""
     try:
         text = (root / "proc/drbd").read_text(errors="replace")
     except OSError:
@@ -210,7 +211,7 @@ def _device(volume: int, state: str, told: Mapping[str, str]) -> DrbdDevice:
 
 
 def _peer_device(volume: int, state: str, told: Mapping[str, str], size: int) -> PeerDevice:
-    """The state of a volume on the peer. `size`, and what is out of sync, are in KiB."""
+    """Return the state of a volume on the peer. `size` and the out-of-sync amount are in KiB."""
     behind = _number(told, "oos")
     in_sync = 100.0 * max(0, size - behind) / size if size else 100.0 * (not behind)
     return PeerDevice(
@@ -232,7 +233,9 @@ def _kib(root: Path, minor: int) -> int:
 
 
 def _names(root: Path) -> dict[int, tuple[str, int]]:
-    """Resource and volume by minor number, from udev's links: by-res/NAME/VOLUME, or by-res/NAME for the only one."""
+    """Return (resource, volume) by minor number, from udev's symlinks: by-res/NAME/VOLUME, or by-res/NAME if there is
+    only one volume.
+    """
     found = {}
     for link in sorted((root / "dev/drbd/by-res").glob("**/*")):
         target = os.path.basename(os.readlink(link)) if link.is_symlink() else ""

@@ -1,4 +1,7 @@
-"""What only quorate knows. Each row names its cluster, so that alerts can join what the nodes say."""
+"""The `quorate_*` metrics, which ha_cluster_exporter does not have.
+
+Every sample has a `cluster` label, so that alert rules can join the samples of different nodes.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,7 @@ MIB = 1024 * 1024
 
 
 def fill(sheet: Sheet, reply: StatusReply, status: ClusterStatus | None) -> None:
-    """`status` None: the configuration cannot be read."""
+    """Add the metrics that come from the manager's status reply. `status` is None if the configuration cannot be read."""
     cluster = reply.cluster
     sheet.put(INFO, 1, cluster=cluster, node=reply.node, engine=reply.engine, version=reply.version)
     for right in RIGHTS:
@@ -116,7 +119,8 @@ def fill(sheet: Sheet, reply: StatusReply, status: ClusterStatus | None) -> None
     for question in reply.questions:
         sheet.put(QUESTION_OPEN, 1, cluster=cluster, question=question.id.partition(":")[0], node=question.node)
     _fill_usage(sheet, reply)
-    last = {record.target: record for record in reply.fences}  # in the order of the log
+    # The records are in log order, so the last one wins.
+    last = {record.target: record for record in reply.fences}
     for target, record in last.items():
         for state in FENCING_STATES:
             sheet.put(FENCING, record.state == state, cluster=cluster, target=target, state=state)
@@ -124,7 +128,7 @@ def fill(sheet: Sheet, reply: StatusReply, status: ClusterStatus | None) -> None
 
 
 def _fill_usage(sheet: Sheet, reply: StatusReply) -> None:
-    """Add the usage of nodes and services that were measured."""
+    """Add the measured memory and CPU usage of nodes and services."""
     for told in reply.usage:
         place = {"cluster": reply.cluster, "node": told.node}
         sheet.put(NODE_MEMORY, told.total_mib * MIB, **place)
@@ -145,7 +149,7 @@ def fill_resources(sheet: Sheet, cluster: str, status: ClusterStatus) -> None:
             sheet.put(RESOURCE_UNDER_WAY, is_first, cluster=cluster, resource=rsc.id)
 
 
-# Metrics of storage sets: what `quorate storage status` says. What nobody knows at present has no row.
+# Metrics of storage sets, as `quorate storage status` reports them. A value that is currently unknown has no sample.
 
 
 def _of_set(name: str, text: str, *labels: str) -> Family:
@@ -184,6 +188,8 @@ def fill_storage(sheet: Sheet, cluster: str, ws: WorkingSet) -> None:
 
 
 def _reached(state: SetState) -> dict[str, bool]:
-    """The other controller only passes on to the best one."""
+    """Return whether clients can reach each volume. Only the best path counts, because the other controller merely
+    forwards to it.
+    """
     disks = {volume: any(path.is_best for path in paths) for volume, paths in state.paths.items()}
     return disks | {volume: not missing for volume, missing in state.unserved.items()}

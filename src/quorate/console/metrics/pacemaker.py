@@ -1,7 +1,7 @@
-"""The metrics of nodes and resources, from the CIB as `crm_mon` reads it.
+"""Node and resource metrics, from the CIB as `crm_mon` interprets it.
 
-Source: the documentation of ha_cluster_exporter. It has its values from the XML of `crm_mon`. What belongs to a bundle, and to a group
-within a clone, has rows here, too.
+Source: the documentation of ha_cluster_exporter, which takes its values from the XML output of `crm_mon`. Here the
+members of bundles and of cloned groups have samples too.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from quorate.tools.monitor.status import (
 from ..reading.status import shown_attributes
 from .sheet import Family, Sheet
 
-INFINITY = 1_000_000  # Pacemaker's
+INFINITY = 1_000_000  # Pacemaker's infinite score.
 
 NODES = Family(
     name="ha_cluster_pacemaker_nodes", labels=("node", "type", "status"), text="Whether the node is in this status"
@@ -102,7 +102,7 @@ def _node(sheet: Sheet, node: Node, dc: str | None) -> None:
 
 
 def _resource(sheet: Sheet, rsc: Resource, group: str = "", clone: str = "") -> None:
-    """Add the rows of a resource and of all in it. `clone` may also be the id of a bundle."""
+    """Add the samples of a resource and its descendants. `clone` may also be the id of a bundle."""
     match rsc.kind:
         case ResourceVariant.PRIMITIVE:
             _primitive(sheet, rsc, group, clone)
@@ -150,7 +150,7 @@ def _histories(sheet: Sheet, status: ClusterStatus) -> None:
 
 
 def _constraint(sheet: Sheet, status: ClusterStatus, location: etree._Element) -> None:
-    """Add a location constraint as it is written; where it has rules, sets or patterns, as it holds at present."""
+    """Add a location constraint. One with rules, resource sets or patterns is added as it currently evaluates."""
     role = (location.get("role") or "").lower()
     resource, node = location.get("rsc"), location.get("node")
     if resource and node:
@@ -175,7 +175,9 @@ def _score(score: int) -> float:
 
 
 def _seconds(written: str) -> float | None:
-    """The wall seconds of a text such as `Sat Nov 21 11:59:11 2026`, local time as in the CIB."""
+    """Return the Unix time for a CIB timestamp such as `Sat Nov 21 11:59:11 2026` (local time), or None if it is
+    invalid.
+    """
     try:
         return time.mktime(time.strptime(written))
     except (ValueError, OverflowError):

@@ -1,4 +1,4 @@
-"""The text that Prometheus reads. Pure: the same facts give the same text."""
+"""Builds the text that Prometheus scrapes. The functions are pure: the same input gives the same text."""
 
 from __future__ import annotations
 
@@ -16,13 +16,12 @@ from .sheet import Family, Sheet
 
 
 class MetricFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """`reply` None: no manager answers. `settings`: None if the console's user may not read quorate.toml. `missing`: devices of quorum
-    disks that are not there. `now`: wall seconds."""
+    """The input from which the metrics are computed."""
 
-    now: int
-    reply: StatusReply | None = None
-    settings: Settings | None = None
-    missing: frozenset[str] = frozenset()
+    now: int  # Wall-clock seconds.
+    reply: StatusReply | None = None  # None if the manager does not answer.
+    settings: Settings | None = None  # None if the console's user may not read quorate.toml.
+    missing: frozenset[str] = frozenset()  # Devices of quorum disks that do not exist.
     drbd: Drbd | None = None
 
 
@@ -59,7 +58,7 @@ def text(facts: MetricFacts) -> bytes:
 
 
 def text_of_durations(durations: dict[str, float]) -> bytes:
-    """The text of the collectors' durations, to stand behind the rest. `durations`: seconds by collector."""
+    """Format the time that each collector took, in seconds. The result is appended to the other metrics."""
     sheet = Sheet()
     for collector, seconds in durations.items():
         sheet.put(DURATION, seconds, collector=collector)
@@ -67,7 +66,7 @@ def text_of_durations(durations: dict[str, float]) -> bytes:
 
 
 def _cluster(facts: MetricFacts) -> ClusterStatus | None:
-    """The status of the cluster, as `crm_mon` builds it. None without a configuration that can be read."""
+    """Return the cluster status as `crm_mon` builds it, or None if there is no readable configuration."""
     if facts.reply is None or not facts.reply.cib:
         return None
     try:

@@ -1,5 +1,5 @@
-"""The metrics of votes and rings, under Corosync's names whichever engine carries the heartbeats, and
-of quorum disks, under SBD's names.
+"""Metrics of votes and rings under Corosync's names (whichever engine carries the heartbeats), and of quorum disks
+under SBD's names.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def _needed(reply: StatusReply, settings: Settings | None) -> int:
 
 
 def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
-    """Add the state of each link. A link is not faulty because a peer is off."""
+    """Add the state of each link. A link does not count as faulty just because a peer is offline."""
     up = {node.name for node in reply.nodes if node.in_view}
     faulty = {link.link for link in reply.links if not link.up and link.peer in up}
     counter, coordinator, _ = reply.view
@@ -77,7 +77,9 @@ def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
 
 
 def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
-    """This node's address on each link, in the order of quorate.toml; "" if the file cannot be read."""
+    """Return this node's address on each link, in the order of quorate.toml. The addresses are "" if the file cannot be
+    read.
+    """
     if settings is None:
         return dict.fromkeys(sorted({link.link for link in reply.links}), "")
     return {

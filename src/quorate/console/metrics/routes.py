@@ -1,4 +1,8 @@
-"""GET /metrics. It answers with what there is: a manager that is down, or a part that fails, is a value and no error."""
+"""The route GET /metrics.
+
+It always responds with whatever is available. A manager that is down, or a collector that fails, is reported as a
+metric and not as an HTTP error.
+"""
 
 from __future__ import annotations
 
@@ -25,22 +29,23 @@ from .drbd import Drbd, drbd8_resources, resources_of
 from .page import MetricFacts, text, text_of_durations
 from .sheet import CONTENT_TYPE
 
-KEPT_NS = SECOND  # for so long a page serves everybody who asks
-ANSWER_SECONDS = 5.0  # Prometheus waits for ten, as a rule: a manager that hangs must be told, too
-_DATE_SECONDS = 60  # how exactly rules with dates hold
+KEPT_NS = SECOND  # How long one page is served to all scrapers.
+# Prometheus usually waits ten seconds, and a hung manager must be reported within that time.
+ANSWER_SECONDS = 5.0
+_DATE_SECONDS = 60  # The resolution with which date-based rules are evaluated.
 
 T = TypeVar("T")
 
 
 def routes(cluster: Cluster, chosen: Settings) -> list[BaseRoute]:
-    """The route `/metrics`. `chosen` are the settings with which this node has started."""
+    """Return the route `/metrics`. `settings` are those that this node started with."""
     return [Route("/metrics", _Metrics(cluster, chosen).answer, methods=["GET"])]
 
 
 class _Metrics:
     def __init__(self, cluster: Cluster, chosen: Settings) -> None:
         self._cluster = cluster
-        self._settings = chosen  # this process may have no right to read the file
+        self._settings = chosen  # This process may lack permission to read the file.
         self._turn = asyncio.Lock()
         self._page = b""
         self._facts: MetricFacts | None = None
@@ -66,7 +71,7 @@ class _Metrics:
             del durations["drbd"]
         now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.zone())
         facts = MetricFacts(now=now, reply=reply, settings=settings, missing=missing, drbd=drbd)
-        if facts != self._facts:  # else the text would be the same
+        if facts != self._facts:  # Otherwise the text would be the same.
             self._text = await asyncio.to_thread(text, facts)
             self._facts = facts
         return self._text + text_of_durations(durations)
@@ -80,23 +85,27 @@ async def _or_none(asked: Awaitable[T]) -> T | None:
 
 
 async def _timed(asked: Awaitable[T], durations: dict[str, float], *collectors: str) -> T:
+    """Await `awaitable`, and record the time that it took under each of `collectors`."""
     began = clock.now()
     found = await asked
     durations.update(dict.fromkeys(collectors, (clock.now() - began) / SECOND))
     return found
 
 
-# What this node knows by itself, also while the cluster is down: quorate.toml, devices, DRBD. Nothing here needs root rights.
+# Local sources that are available even while the cluster is down: quorate.toml, devices and DRBD. None of them needs
+# root privileges.
 
 
 PROGRAM, PROGRAM_PLACES = "drbdsetup", "/usr/sbin:/sbin:/usr/bin:/bin"
 PROGRAM_SECONDS = 5
-SPLIT_BRAINS = Path("/run/drbd/splitbrain")  # where ha_cluster_exporter looks, too
+SPLIT_BRAINS = Path("/run/drbd/splitbrain")  # The same directory that ha_cluster_exporter reads.
 _SPLIT_BRAIN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
 
 
 def _read_settings() -> Settings | None:
-    """This node's settings. None where quorate.toml cannot be read, or has mistakes: `quorate check` tells them."""
+    """Return this node's settings, or None if quorate.toml is unreadable or invalid (`quorate check` reports the
+    errors).
+    """
     try:
         return places.load_settings(places.config_path(None))
     except (places.PlaceError, SettingsError):
@@ -109,16 +118,16 @@ def _missing_devices(chosen: Settings) -> frozenset[str]:
 
 
 async def read_drbd() -> Drbd | None:
-    """The state of DRBD on this machine. None where DRBD is not installed."""
+    """Return the state of DRBD on this machine, or None if DRBD is not installed."""
     program = shutil.which(PROGRAM, path=PROGRAM_PLACES)
     if program is None:
         return None
-    output = await _output(program, "status", "--json")  # DRBD 8.4 has no such answer
+    output = await _output(program, "status", "--json")  # DRBD 8.4 does not support this.
     return Drbd(resources=drbd8_resources() if output is None else resources_of(output), split_brains=_split_brains())
 
 
 def _split_brains() -> tuple[tuple[str, str], ...]:
-    """A handler of DRBD makes a file for each."""
+    """Return (resource, volume) for each split brain. DRBD's handler creates one file for each."""
     try:
         names = sorted(os.listdir(SPLIT_BRAINS))
     except OSError:
@@ -127,7 +136,7 @@ def _split_brains() -> tuple[tuple[str, str], ...]:
 
 
 async def _output(*command: str) -> bytes | None:
-    """The standard output of a command. None if it fails or takes too long."""
+    """Run a command and return its standard output, or None if it fails or times out."""
     try:
         process = await asyncio.create_subprocess_exec(
             *command,

@@ -1,6 +1,7 @@
-"""Metrics as rows, and as the text that Prometheus reads: a family is declared once, and no row stands there twice.
+"""Collects metric samples and formats them for Prometheus. Each family is declared once, and no sample appears twice.
 
-Source: https://prometheus.io/docs/instrumenting/exposition_formats/. A library that only writes this would cost the console 1.5 MB.
+Source: https://prometheus.io/docs/instrumenting/exposition_formats/. A library just for this would cost the console 1.5
+MB.
 """
 
 from __future__ import annotations
@@ -15,8 +16,11 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class Family(msgspec.Struct, frozen=True, kw_only=True):
-    """A metric with its help text and its labels. `kind` "untyped" is for names that Prometheus keeps for parts of a histogram, such as
-    those that end with `_count`."""
+    """A metric family: its name, help text and label names.
+
+    The kind "untyped" is for names that Prometheus reserves for the parts of a histogram, such as those that end in
+    `_count`.
+    """
 
     name: str
     text: str
@@ -25,11 +29,17 @@ class Family(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Sheet:
+    """The samples of one scrape."""
+
     def __init__(self) -> None:
         self._rows: dict[Family, dict[tuple[str, ...], float]] = {}
 
     def put(self, family: Family, value: float, /, **labels: str) -> None:
-        """Set the value of a row. Of two values for one row the larger one counts: two stopped instances of a clone are one row."""
+        """Set the value of a sample.
+
+        If it is set twice, the larger value wins. This happens when two stopped instances of a clone have the same
+        labels.
+        """
         if labels.keys() != set(family.labels):
             raise ValueError(
                 f"{family.name} has the labels {', '.join(family.labels) or 'none'}, not {', '.join(labels) or 'none'}"

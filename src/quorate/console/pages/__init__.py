@@ -1,5 +1,6 @@
-"""The pages of the console, for a person who is called at night and opens them on a telephone.
+"""The console's HTML pages, designed for an on-call administrator who opens them on a phone at night.
 
-The server makes each page complete; a browser without JavaScript can do everything. With it the page follows the cluster
-(`static/page.js`). Pages are trees, never strings, so a text of the configuration or of an agent stays text.
+Each page is rendered completely on the server, so everything works without JavaScript. With JavaScript, the page
+updates as the cluster changes (`static/page.js`). Pages are built as element trees, never as strings, so text from the
+configuration or from an agent cannot inject HTML.
 """

@@ -1,5 +1,6 @@
-"""The pages on which a visitor acts, or decides on a staged change. A page shows what would follow; its
-form does exactly that, or nothing.
+"""The confirmation pages for actions (standby, move, fence and so on) and for staged changes.
+
+A page shows the predicted effects. Submitting its form either has exactly those effects or does nothing.
 """
 
 from __future__ import annotations
@@ -32,11 +33,12 @@ from .document import PageView, back, button, document, hidden_fields
 from .language import Words
 from .marks import picture
 
-_TYPED = ("fence", "confirm")  # acts that want a word typed; the address of their first page has none
+# Actions that need a typed confirmation, which the URL of their preview page does not have.
+_TYPED = ("fence", "confirm")
 
 
 def read_act(kind: str, fields: Mapping[str, str]) -> Act:
-    """The act that the fields of a form or an address describe. Raises Refused for what is no act."""
+    """Return the action that form fields or query parameters describe. Raises Refused if they describe none."""
     given = {**({"confirm": ""} if kind in _TYPED else {}), **fields, "act": kind}
     try:
         act: Act = msgspec.convert(given, type=Act, strict=False)
@@ -45,14 +47,14 @@ def read_act(kind: str, fields: Mapping[str, str]) -> Act:
     return act
 
 
-# What an act is called, and what a person who has never done it should know.
+# The label of each action, and an explanation for users who have never executed it.
 
 
 _ANSWERS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.about-confirm"}
 
 
 def _name_of(words: Words, act: Act, status: Status) -> Child:
-    """The name of an act, as it stands on the button."""
+    """Return the label of an action's button."""
     match act:
         case Standby(node=node, on=on):
             return words("pages.act-standby" if on else "pages.act-standby-off", node=node)
@@ -112,7 +114,7 @@ def _about(words: Words, act: Act, status: Status) -> str | None:
 
 
 def _to_type(act: Act, status: Status) -> str:
-    """What a person has to type for it."""
+    """Return the text that the user must type to confirm the action, or "" if there is none."""
     if isinstance(act, Fence | ConfirmOff):
         return act.node
     if isinstance(act, Answer):
@@ -128,19 +130,23 @@ def _to_type(act: Act, status: Status) -> str:
 
 
 def page_of(act: Act) -> str:
-    """Where its subject is shown, before and after."""
+    """Return the URL of the page that shows the action's target. The user returns there after the action, or on
+    cancelling it.
+    """
     if isinstance(act, Answer):
         return "/"
     resource, node = getattr(act, "resource", ""), getattr(act, "node", "")
     return paths.resource(resource) if resource else paths.node(node) if node else "/"
 
 
-# What would follow from an act or a staged change: the important first, each step and each line of the configuration on demand.
+# The effects of an action or staged change. The summary comes first; the single steps and the configuration diff are
+# collapsed.
 
 
 def effects(view: PageView, found: Effects) -> Element:
-    """What stands above the buttons."""
-    known = {each.command for each in found.leaves if each.command}  # what it leaves behind, the doctor finds again
+    """Return the summary of the effects, which appears above the buttons."""
+    # The doctor also reports what the action leaves behind. Show it only once.
+    known = {each.command for each in found.leaves if each.command}
     return element(
         "div",
         element("p", view.words.text(found.text), class_="lead"),
@@ -167,7 +173,7 @@ def _command(text: Text) -> Child:
 
 
 def _particulars(view: PageView, found: Effects) -> list[Element]:
-    """What stands below them."""
+    """Return the collapsed details of the effects, which appear below the buttons."""
     words, shown = view.words, []
     if len(found.stopped_s) > 1:
         longest = sorted(found.stopped_s.items(), key=lambda each: -each[1])
@@ -193,11 +199,13 @@ def _particulars(view: PageView, found: Effects) -> list[Element]:
     return shown
 
 
-MINUTES = (0, 60, 480)  # how long a move may bind; 0: until somebody takes it back
+MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 means until it is cleared.
 
 
 def ask(view: PageView, act: Act, found: Effects, refused: Refused | None = None) -> Element:
-    """The page that shows the effects of an act and asks whether to do it. `refused`: why the last attempt did nothing."""
+    """Return the page that shows an action's effects and asks for confirmation. `refusal` is why the previous attempt
+    was refused.
+    """
     words = view.words
     name = _name_of(words, act, view.status)
     return document(
@@ -242,7 +250,9 @@ def _refusal_note(view: PageView, refused: Refused) -> Element:
 
 
 def _fields(view: PageView, act: Act, found: Effects) -> dict[str, str]:
-    """The act, bound to what is shown. A form that is sent twice acts once."""
+    """Return the hidden form fields: the action, the ETag of the displayed effects, and a key so that a form sent twice
+    executes once.
+    """
     fields = paths.fields_of(act)
     del fields["act"]
     fields.pop("confirm", None)
@@ -288,7 +298,7 @@ COMMIT, DROP = "commit", "drop"
 
 
 def change(view: PageView, found: Change, refused: Refused | None = None, proof: Element | None = None) -> Element:
-    """The page of a staged change. `proof`: what is known of faults with this change."""
+    """Return the page of a staged change. `proof` is the paragraph about its fault simulation."""
     words = view.words
     stale = (
         element("p", picture("warning"), element("span", words("pages.stale")), class_="note warning")
@@ -311,7 +321,9 @@ def change(view: PageView, found: Change, refused: Refused | None = None, proof:
 
 
 def _form(view: PageView, found: Change) -> Element:
-    """The form to commit or drop a staged change. A change of an earlier configuration can only be dropped."""
+    """Return the form that commits or drops a staged change. A change based on an outdated configuration can only be
+    dropped.
+    """
     words = view.words
     fields = {"etag": found.effects.etag, **view.hidden}
     return element(
@@ -330,11 +342,14 @@ def _form(view: PageView, found: Change) -> Element:
     )
 
 
-# Maintenance that comes from above: it does not end for one service or node alone, so the page offers to end it where it began.
+# Maintenance mode that is inherited from the cluster or a node cannot be ended for a single service or node, so the
+# page offers to end it where it was set.
 
 
 def maintenance_above(status: Status, nodes: Collection[str] = ()) -> Maintenance | None:
-    """What ends it. `nodes`: where the service is."""
+    """Return the action that ends inherited maintenance mode, or None if there is none. `nodes` are the nodes that the
+    service runs on.
+    """
     if status.is_maintenance:
         return Maintenance(on=False)
     return next(

@@ -1,4 +1,8 @@
-"""What every page has: the head, the bar for a page that is old, the name of the cluster, and when and by whom it was seen."""
+"""The layout that all pages share, and small building blocks such as sections, rows and buttons.
+
+The layout consists of the HTML head, a banner for when the page is out of date, the cluster's name, and the node and
+time of the status.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +20,17 @@ from .language import Words
 from .marks import Mark, picture
 
 EVENTS = "/api/v1/events"
-_SIGNS = {"error": "\u2715 ", "warning": "! "}  # so that a tab in the background tells
+_SIGNS = {"error": "\u2715 ", "warning": "! "}  # These make a problem visible on a background tab.
 
 
 class PageView(msgspec.Struct, frozen=True):
-    """Who looks, at what, in which language."""
+    """Everything needed to render a page: the user, their language and the cluster status."""
 
     who: Visitor
     words: Words
     status: Status
-    hidden: dict[str, str] = {}  # the fields that each form has: the token of the session
-    done: Child = None  # what the visitor has just asked for
+    hidden: dict[str, str] = {}  # Hidden fields for every form: the session's form token.
+    done: Child = None  # The confirmation of the action that the user has just executed.
 
     @property
     def may_act(self) -> bool:
@@ -34,8 +38,11 @@ class PageView(msgspec.Struct, frozen=True):
 
 
 def document(view: PageView, title: str, *content: Child, follows: bool = True, level: Level = "ok") -> Element:
-    """A whole page around its content. `follows`: the page is merged with its new state when the cluster changes. A page on which somebody
-    decides stays as it is."""
+    """Return a complete page around `content`.
+
+    With `auto_update`, the browser merges in the new state whenever the cluster changes. Pages on which the user makes
+    a decision turn this off.
+    """
     words, status = view.words, view.status
     head = element(
         "head",
@@ -68,13 +75,13 @@ def document(view: PageView, title: str, *content: Child, follows: bool = True, 
 
 
 def _busy(view: PageView) -> Element:
-    """Shown by the script when the page was fetched too often."""
+    """Return the hidden banner that the script shows when the page has been fetched too often."""
     text = element("p", view.words("pages.busy"))
     return element("div", picture("warning"), text, id="busy", class_="old mild", role="status", hidden=True)
 
 
 def _old(view: PageView) -> Element:
-    """Shown by the script when the node behind the page does not answer."""
+    """Return the hidden banner that the script shows when the node that serves the page does not answer."""
     words, status = view.words, view.status
     return element(
         "div",
@@ -123,7 +130,7 @@ def hidden_fields(fields: Mapping[str, str]) -> list[Element]:
 
 
 def _picture_of_quorate() -> Element:
-    """Three nodes, of which two agree."""
+    """Return the logo: three nodes, two of which agree."""
     return element(
         "svg",
         element("path", d="M12 5L5 18M12 5l7 13", class_="tie"),
@@ -143,7 +150,9 @@ def section(title: Child, *content: Child, name: str, class_: str = "") -> Eleme
 
 
 def row(mark: Mark, title: Child, *below: Child, href: str | None = None) -> Element:
-    """A line of a list: what, under it in soft letters how it stands. All of it is the link."""
+    """Return a list item with an icon, a title and status lines in muted text below it. With `href`, the whole item is
+    a link.
+    """
     inside = (
         picture(mark),
         element(
@@ -171,7 +180,7 @@ def button(text: Child, href: str, kind: str = "") -> Element:
     return element("a", text, href=href, class_=f"button {kind}".strip())
 
 
-# The page for what was refused, or does not exist.
+# The error page, for a request that was refused or an object that does not exist.
 
 
 _TITLES: Mapping[int, str] = {
@@ -186,7 +195,9 @@ _TITLES: Mapping[int, str] = {
 
 
 def _remedy(words: Words, refused: Refused) -> Child:
-    """The browser sends the form again, with the key that it has."""
+    """Return the remedy. If the outcome is unknown (504), it is to resubmit the form, which carries the same
+    idempotency key.
+    """
     return words("pages.send-again") if refused.status == 504 else remedy(words.plain(refused.help))
 
 

@@ -1,4 +1,6 @@
-"""The style sheet, the script and the icon. Their addresses change with their content, so a browser may keep them for ever."""
+"""The static files: style sheet, scripts and icon. Their URLs change with their content, so a browser may cache them
+forever.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +24,14 @@ def _content(name: str) -> bytes:
 
 @cache
 def _packed(name: str) -> bytes:
-    """A static file, packed by gzip. Pages themselves are not packed: their length would tell of the token in their forms."""
+    """Return a static file compressed with gzip. Pages are not compressed, because their length would leak the token in
+    their forms.
+    """
     return gzip.compress(_content(name))
 
 
 def load() -> None:
-    """Who serves them may not be able to read files later."""
+    """Load all static files into memory. The serving process may be unable to read files later."""
     for name in _KINDS:
         address(name)
         _packed(name)

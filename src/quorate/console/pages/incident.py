@@ -1,4 +1,4 @@
-"""An incident: when it began and ended, its time line, and each event in words."""
+"""The page of an incident: its start and end, a drawn timeline, and the list of its events."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def incident(view: PageView, found: TimeLine) -> Element:
 
 
 def _events(view: PageView, marks: Sequence[Mark]) -> list[Element]:
-    """Numbered as in the time line."""
+    """Return the list items for the events, numbered as in the timeline."""
     return [
         element(
             "li",
@@ -78,28 +78,29 @@ def _events(view: PageView, marks: Sequence[Mark]) -> list[Element]:
     ]
 
 
-# The time line: a lane for each node, in it a bar for each service that ran there, and numbers where something happened.
-# Each row is a picture as wide as the page leaves, with places in per cent: so letters keep their size on a telephone.
+# The timeline has a lane for each node, with a bar for each service that ran there and a numbered marker for each
+# event. Each row is a full-width SVG with positions in percent, so that text keeps its size on a phone.
 
 
-SEEN = ("lost", "fencing", "fenced", "failure", "return", "decision")  # starts and stops are the ends of bars
+# Starts and stops already show as the ends of bars.
+SEEN = ("lost", "fencing", "fenced", "failure", "return", "decision")
 AWAY = ("lost", "fencing", "fenced")
 DAY_S = 86_400
 STEPS_S = (1, 2, 5, 10, 15, 20, 30, 60, 120, 300, 600, 900, 1200, 1800, 3600, 7200, 21_600, 43_200, DAY_S, 2 * DAY_S)
-EDGE = 12.0  # per cent
-APART = 0.26  # of the whole
-ASIDE = 12.0  # per cent between two numbers, else they are one
+EDGE = 12.0  # No tick is closer than this to either end, in percent.
+APART = 0.26  # The minimum distance between ticks, as a fraction of the width.
+ASIDE = 12.0  # Markers that are closer than this, in percent, are merged.
 _BAR, _NUMBERS = 22, 26
 
 
 class Span(msgspec.Struct, frozen=True):
-    """The time that is shown: all that happened, with a little before and behind."""
+    """The displayed time range: all events, with a small margin before and after."""
 
     start: float
     end: float
 
     def place(self, at: float) -> float:
-        """The place of a moment, in per cent of the width."""
+        """Return the horizontal position of a time, in percent of the width."""
         return round(100 * min(max((at - self.start) / (self.end - self.start), 0), 1), 2)
 
 
@@ -160,12 +161,12 @@ def _lane(words: Words, span: Span, node: str, bars: Sequence[Bar], marks: Seque
 
 
 def _row(height: int, content: Sequence[Element], label: str | None) -> Element:
-    """One row of the drawing. A row of numbers is a group of links; a bar is a picture whose title says it in words."""
+    """Return one row of the drawing. A row of markers is a group of links; a bar is an image with a descriptive title."""
     return element("svg", content, width="100%", height=height, role="group" if label else None, aria_label=label)
 
 
 def _away(span: Span, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
-    """The blocks that show when a node was away, each from its loss to its return."""
+    """Yield a block for each period in which the node was offline, from its loss to its return."""
     began: int | None = None
     for mark in (mark for mark in marks if mark.node == node):
         if mark.kind in AWAY and began is None:
@@ -202,7 +203,9 @@ def _bar(words: Words, span: Span, bar: Bar) -> Element:
 
 
 def _numbers(words: Words, span: Span, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
-    """Each leads to its sentence below. Where two would cover each other, the first stands for both."""
+    """Yield the numbered markers of a node, each linked to its entry in the event list. If two would overlap, only the
+    first is drawn.
+    """
     last = -ASIDE
     for number, mark in enumerate(marks, 1):
         place = span.place(mark.at)
@@ -220,7 +223,7 @@ def _numbers(words: Words, span: Span, node: str, marks: Sequence[Mark]) -> Iter
 
 
 def _axis(span: Span) -> Element:
-    """A few times, at round ones, as far from each other as a telephone wants it."""
+    """Return the time axis, with a few ticks at round times, far enough apart for a phone screen."""
     least = APART * (span.end - span.start)
     step = next((step for step in STEPS_S if step >= least), int(least))
     form = "%H:%M:%S" if step < 60 else "%H:%M" if step < DAY_S else "%m-%d"
@@ -238,7 +241,9 @@ def _axis(span: Span) -> Element:
 
 
 def _ticks(span: Span, step: int) -> list[int]:
-    """Round by the clock on the wall. None so near to an end that it would stand beside the picture."""
+    """Return tick times that are round in local time, except those so close to an end that their label would be cut
+    off.
+    """
     zone = time.localtime(in_calendar(span.start)).tm_gmtoff
     first = (int(span.start + zone) // step + 1) * step - zone
     return [at for at in range(first, int(span.end) + 1, step) if EDGE <= span.place(at) <= 100 - EDGE]

@@ -1,4 +1,4 @@
-"""What a page says, in the language of the browser."""
+"""Localization of the pages: messages, times and durations in the browser's language."""
 
 from __future__ import annotations
 
@@ -34,10 +34,12 @@ _PARTS = (
 
 
 class Words(msgspec.Struct, frozen=True):
-    """Sentences and times in the reader's language. `now`: the time of what is shown, by the clock of the node that answers."""
+    """Formats messages and times in the reader's language. Call it with a message code and fields to get the message's
+    text.
+    """
 
     language: str
-    now: int
+    now: int  # The time of the displayed status, by the clock of the node that serves the page.
 
     def __call__(self, code: str, /, **fields: Field) -> str:
         return tables.in_words(say(code, **fields), self.language)
@@ -46,26 +48,28 @@ class Words(msgspec.Struct, frozen=True):
         return tables.in_words(said, self.language)
 
     def text(self, text: Text) -> Child:
-        """A text in the reader's language where its words are known, else in English and marked as that."""
+        """Return a text in the reader's language if a translation exists, and otherwise in English and marked as such."""
         said = self._own(text)
         return self.english(text.text) if said is None else with_commands(self.said(said))
 
     def plain(self, text: Text) -> str:
-        """A text as `text` gives it, for a place that takes no element."""
+        """Return the same as `text`, but as a plain string, for where no element is allowed."""
         said = self._own(text)
         return text.text if said is None else self.said(said)
 
     def _own(self, text: Text) -> Sentence | None:
-        """The text's sentence, if it has words in the reader's language; else None."""
+        """Return the text's localized message if it has a translation in the reader's language, and otherwise None."""
         return text.said if isinstance(text.said, Sentence) and tables.has_words(text.said, self.language) else None
 
     def english(self, text: str) -> Child:
-        """What an agent has written, or a node of another release: marked as English."""
+        """Return untranslated text, such as output of an agent or a message from a node of another release, marked as
+        English.
+        """
         found = with_commands(text)
         return found if self.language == ENGLISH else element("span", found, lang="en")
 
     def moment(self, at: int) -> str:
-        """The time of day; with the date when it was another day."""
+        """Format the time of day, with the date if it is not today."""
         then, now = time.localtime(in_calendar(at)), time.localtime(self.now)
         return time.strftime("%H:%M:%S" if then[:3] == now[:3] else "%Y-%m-%d %H:%M", then)
 
@@ -75,6 +79,7 @@ class Words(msgspec.Struct, frozen=True):
         )
 
     def span(self, seconds: float) -> str:
+        """Format a duration in the unit that suits its length."""
         if not seconds:
             return self("pages.instant")
         if seconds < 120:
@@ -89,7 +94,7 @@ class Words(msgspec.Struct, frozen=True):
 
 
 def load() -> None:
-    """All that pages may say. Who serves them may not be able to read files later."""
+    """Load all message tables that the pages use. The serving process may be unable to read files later."""
     for language in TAGS:
         for part in _PARTS:
             tables.table(language, part)

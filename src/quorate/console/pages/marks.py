@@ -1,4 +1,6 @@
-"""How a resource, a node or an arbiter stands: a small picture, and a few words beside it. Each picture has a shape of its own."""
+"""Status indicators for resources, nodes and arbiters: an icon (a `Mark`) and a short label. Each icon has a distinct
+shape.
+"""
 
 from __future__ import annotations
 
@@ -54,12 +56,14 @@ def picture(mark: Mark | Level) -> Element:
 
 
 def urgency(resource: Resource) -> int:
-    """What needs a person comes first."""
+    """Return a sort key that puts the resources that need attention first."""
     return _ORDER.index(of_resource(resource))
 
 
 def of_resource(resource: Resource) -> Mark:
-    """A failure that is still written down makes a running resource no alarm, but worth a look."""
+    """Return the icon for a resource. A running one gets a notice if it has recorded failures, is in maintenance or is
+    unmanaged.
+    """
     mark = OF_RESOURCE[resource.state]
     return (
         "notice"
@@ -111,7 +115,7 @@ def resource_in_words(words: Words, resource: Resource) -> str:
 
 
 def _places(words: Words, resource: Resource) -> Iterator[str]:
-    """Where a resource runs, in a phrase for each role. The role that serves comes first."""
+    """Yield a phrase for each role that says where the resource runs, starting with the promoted role."""
     by_role: dict[str, list[str]] = {}
     for place in sorted(resource.places, key=lambda place: place.role != "Promoted"):
         by_role.setdefault(_ROLES.get(place.role, "pages.runs"), []).append(place.node)
@@ -120,7 +124,7 @@ def _places(words: Words, resource: Resource) -> Iterator[str]:
 
 
 def notes(words: Words, resource: Resource, *, with_text: bool = True) -> Iterator[Child]:
-    """What is to be said besides. `with_text`: also why it is not as it should be."""
+    """Yield additional notes on a resource. With `with_text`, include the reason why it is not in its desired state."""
     if with_text and resource.text is not None and resource.state != "disabled":
         yield words.text(resource.text)
     if resource.is_maintenance:
@@ -153,5 +157,5 @@ def arbiter_in_words(words: Words, arbiter: Arbiter) -> str:
 
 
 def failure_in_words(words: Words, failure: Failure) -> str:
-    """What the operation answered, or what became of it."""
+    """Format the result of a failed operation."""
     return words.plain(Text(text=failure.reason, said=failure.said_reason))

@@ -1,4 +1,4 @@
-"""A node: how it stands, its links, what it runs, and what can be done to it."""
+"""The page of a node: its state, links and services, and the actions that are available for it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .document import PageView, back, button, document, row, section
 from .marks import node_since, picture
 from .overview import mark_of, service
 
-MENTIONED_MIB = 512  # a service that needs less says nothing of a node
+MENTIONED_MIB = 512  # A service that needs less memory than this is not worth mentioning.
 
 
 def node(view: PageView, name: str) -> Element:
@@ -88,7 +88,7 @@ def _gib(mib: int) -> str:
 
 
 def _links(view: PageView, found: Node) -> Element | None:
-    """The section with the links between a node and the node that answers."""
+    """Return the section with the links between this node and the node that serves the page."""
     words = view.words
     links = [link for link in view.status.links if link.peer == found.name]
     if not links:

@@ -1,4 +1,6 @@
-"""The first page: how the cluster stands in one sentence, what a person has to decide, then all that it consists of."""
+"""The console's front page: the cluster's state in one sentence, any open questions, and then the services, nodes and
+arbiters.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ from .marks import (
     urgency,
 )
 
-ASKS = ("takeover now", "--confirm")  # in commands for which a question has a button
+ASKS = ("takeover now", "--confirm")  # Parts of the commands that a question's buttons replace.
 
 
 def overview(view: PageView) -> Element:
@@ -57,12 +59,16 @@ def overview(view: PageView) -> Element:
 
 
 def _asks(view: PageView, note: Text) -> bool:
-    """The same as a question, with commands: it stands below the buttons."""
+    """Return whether a note repeats an open question in terms of commands. Such a note is placed below the question's
+    buttons.
+    """
     return any(f"{command} {question.node}" in note.text for question in view.status.questions for command in ASKS)
 
 
 def _is_last(text: Text, notes: Sequence[Text]) -> bool:
-    """Whether its command stands with it: not where a later note has the same one, and says before it when it helps."""
+    """Return whether to show the text's command next to it. It is omitted if a later note has the same command and
+    explains when it helps.
+    """
     later = notes[notes.index(text) + 1 :] if text in notes else notes
     return bool(text.command) and not any(
         text.command == note.command or f"`{text.command}`" in note.text for note in later
@@ -79,7 +85,7 @@ def _note(view: PageView, note: Text) -> Element:
 
 
 def _whole(view: PageView) -> Element | None:
-    """What can be done to the cluster as a whole."""
+    """Return the buttons for actions on the whole cluster."""
     if not view.may_act:
         return None
     on = not view.status.is_maintenance
@@ -88,7 +94,7 @@ def _whole(view: PageView) -> Element | None:
     return element("p", proof, button(text, paths.act(Maintenance(on=on))), class_="choices end")
 
 
-# What only a person can decide. Each answer leads to the page that shows what would follow from it.
+# Questions that only an operator can decide. Each answer links to a page that previews its effects.
 
 
 def questions(view: PageView, found: Iterable[Question]) -> list[Element]:
@@ -125,7 +131,7 @@ def _until(view: PageView, until: int) -> Element:
     return element("p", words("pages.time-left", left=left, until=words.moment(until)), class_="soft")
 
 
-# What the cluster runs. What needs a person stands first; of many that are well only some are shown before somebody asks for all.
+# The services. Those that need attention come first. If many are healthy, the rest of the list is collapsed.
 
 
 SERVICES_SHOWN_MAX = 12
@@ -147,7 +153,7 @@ def _fence_devices(view: PageView) -> Element | None:
 
 
 def _service_list(view: PageView, found: Sequence[Resource]) -> Child:
-    """The list of services, whose end is folded away if it is long. Those that are not well are all shown."""
+    """Return the list of services, with its end collapsed if it is long. Unhealthy services are always visible."""
     first = max(SERVICES_SHOWN_MAX, sum(of_resource(each) != "ok" for each in found))
     if len(found) <= first + 1:
         return element("ul", [service(view, each) for each in found], class_="rows")
@@ -162,7 +168,7 @@ def _service_list(view: PageView, found: Sequence[Resource]) -> Child:
 
 
 def service(view: PageView, resource: Resource) -> Element:
-    """A group names what is inside it; a part that is not well says so itself."""
+    """Return the list item of a service. A group lists its members; an unhealthy member is reported in the notes."""
     inside = (
         "" if resource.kind == "clone" else view.words("pages.row", names=tuple(each.id for each in resource.children))
     )
@@ -176,7 +182,7 @@ def service(view: PageView, resource: Resource) -> Element:
     )
 
 
-# The nodes: a picture with their links where there is room for it, else a list. And the arbiters.
+# The nodes, as a diagram with their links if there is room and otherwise as a list, and the arbiters.
 
 
 NODES_SHOWN_MAX = 8
@@ -242,12 +248,13 @@ def arbiters(view: PageView) -> Element | None:
     return section(view.words("pages.arbiters"), element("ul", rows, class_="rows"), name="arbiters")
 
 
-# The nodes and the links from the one that answers: it stands on the left, the others on the right, a line for each link.
+# The node diagram. The node that serves the page is on the left and its peers are on the right, with a line for each
+# link.
 
 
-PEERS_MAX = 6  # more would be a wall of boxes
+PEERS_MAX = 6  # More would be an unreadable wall of boxes.
 _WIDTH, _BOX, _HEIGHT, _ROW = 440, 150, 60, 84
-_LINES = 16  # between two links to the same node
+_LINES = 16  # The distance between two links to the same node.
 _LETTERS = 12
 
 
@@ -297,7 +304,7 @@ def _box(view: PageView, node: Node, x: float, middle: float) -> Element:
 
 
 def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[Element]:
-    """Curves that leave and arrive level, side by side."""
+    """Return the links to a peer as parallel curves that start and end horizontally."""
     left, right = 1 + _BOX, _WIDTH - _BOX - 1
     middle = (left + right) / 2
     drawn = []
@@ -319,7 +326,7 @@ def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[
 
 
 def cut(text: str, letters: int) -> str:
-    """As much of a text as there is room for. A Chinese sign takes the room of two letters."""
+    """Truncate a text to fit `columns`. A wide (Chinese) character takes two columns."""
     room = letters
     for number, letter in enumerate(text):
         room -= 2 if unicodedata.east_asian_width(letter) in "WF" else 1
@@ -328,7 +335,8 @@ def cut(text: str, letters: int) -> str:
     return text
 
 
-# What went wrong. As long as it is not over it stands in the verdict; afterwards it is history, at the end of the page.
+# Incidents. An ongoing incident appears with the verdict at the top; a finished one appears in the history at the end
+# of the page.
 
 
 EARLIER_MAX = 5

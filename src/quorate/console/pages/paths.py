@@ -1,4 +1,4 @@
-"""The addresses of pages."""
+"""Builds the URL paths of the console's pages."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ def change(name: str) -> str:
 
 
 def proof(change: str = "") -> str:
-    """The address of the page of a proof. `change` names a staged change."""
+    """Return the path of a proof's page. `change` is the id of a staged change, or "" for the current configuration."""
     return f"/proof?{urlencode({'change': change})}" if change else "/proof"
 
 
 def act(wanted: Act) -> str:
-    """The page that shows what it would do."""
+    """Return the path of the page that previews an action."""
     fields = fields_of(wanted)
     return f"/act/{fields.pop('act')}?{urlencode(fields)}"
 

@@ -1,4 +1,4 @@
-"""What would happen if something failed: each fault that the proof has played, the worst first."""
+"""The page of a proof (a simulation of every single fault). It lists what each fault would cause, the worst first."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ _ENDS: Mapping[str, str] = {
     "not-played": "pages.end-not-played",
 }
 GRAVE = ("unsafe", "all-down", "stays-down")
-NAMED_MAX = 3  # faults in a headline
+NAMED_MAX = 3  # The most faults that a headline names.
 
 
 def proof(view: PageView, change: str, found: Proof | None) -> Element:
-    """The page of a proof. `change`: the staged one that is proved; "": the present configuration."""
+    """Return the page of a proof. `change` is the id of the staged change, or "" for the current configuration."""
     words = view.words
     return document(
         view,
@@ -53,7 +53,7 @@ def proof(view: PageView, change: str, found: Proof | None) -> Element:
 
 
 def headline(words: Words, found: Proof | None) -> str:
-    """The result in one sentence; before there is one, the question."""
+    """Return the result in one sentence or, if there is no result yet, the page's title question."""
     if found is None or found.state != "done":
         return words("pages.proof")
     if bad := sum(_is_bad(found, each) for each in found.faults):
@@ -162,13 +162,15 @@ def _fault(view: PageView, fault: Fault) -> Element:
 
 
 def _ended(words: Words, was: str) -> str:
-    """How a fault ended before, in the reader's words. `was`: a verdict in capitals, or how long services were away."""
+    """Translate the outcome that a fault had before the change. `previous` is a verdict in capitals, or the downtime of
+    the services.
+    """
     code = _ENDS.get(was.lower().replace(" ", "-"))
     return words(code) if code else was
 
 
 def of_change(view: PageView, name: str, found: Proof | None) -> Element:
-    """The paragraph about the proof on the page of a staged change."""
+    """Return the paragraph about the proof for the page of a staged change."""
     words = view.words
     is_done = found is not None and found.state == "done" and not found.is_stale
     return element(

@@ -1,4 +1,6 @@
-"""A resource: how it stands, why, where else it could run, what has failed, and what can be done."""
+"""The page of a resource: its state and the reasons for it, where else it could run, its failures, and the available
+actions.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,7 @@ _VERDICTS: Mapping[str, tuple[Mark, str]] = {
 
 
 def _find(status: Status, name: str) -> tuple[Resource, Resource | None]:
-    """The resource of this name, and the one that it stands in. Raises Refused where there is none."""
+    """Return the resource with this name, and its parent. Raises Refused if there is none."""
 
     def search(found: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
         for each in found:
@@ -84,8 +86,10 @@ def resource(view: PageView, name: str, why: Why) -> Element:
 
 
 def _may_act(view: PageView, found: Resource) -> bool:
-    """Whether the visitor may act on a resource. Nothing can be done to one instance of a clone, such as `web:0`: the configuration knows
-    the clone only."""
+    """Return whether the user may act on a resource.
+
+    A clone instance such as `web:0` has no actions, because the configuration contains only the clone.
+    """
     return view.may_act and ":" not in found.id
 
 
@@ -139,7 +143,7 @@ def _place(view: PageView, found: Resource, place: NodeReasons) -> Element:
     moves = [
         element("li", words.text(each), [" ", element("code", each.command)] if each.command else None)
         for each in place.moves
-        if not (can_move and each.command.startswith(MOVES))  # the button does it
+        if not (can_move and each.command.startswith(MOVES))  # The button replaces this command.
     ]
     return element(
         "li",
@@ -173,12 +177,13 @@ def _inside(view: PageView, found: Resource) -> Element | None:
     )
 
 
-# Why a resource may run on a node, or not, in words for a person who does not know the configuration.
-# A kind of reason that is not here, or whose particulars only its own sentence has, is shown as `quorate explain` says it.
+# Reasons why a resource may or may not run on a node, worded for a reader who does not know the configuration. A kind
+# of reason that is not listed here, or whose details exist only in its own message, is shown as `quorate explain` words
+# it.
 
 
 INFINITY = 1_000_000
-IMPLIED = "#"  # constraints that nobody has written, such as those within a group
+IMPLIED = "#"  # Marks constraints that are not in the configuration, such as those within a group.
 _WORDS: Mapping[str, str] = {
     "colocation": "pages.why-colocation",
     "stickiness": "pages.why-stickiness",

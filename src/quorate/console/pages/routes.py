@@ -1,4 +1,4 @@
-"""Addresses and what answers them."""
+"""The routes of the console's pages, and their request handlers."""
 
 from __future__ import annotations
 
@@ -29,19 +29,21 @@ from .overview import overview
 from .proof import of_change, proof
 from .resource import resource
 
-# What the cluster has answered to the last acts. The browser is sent on after an act, so that loading the page again repeats nothing; the
-# answer waits here for the page where it arrives.
+# After an action the browser is redirected, so that reloading the page does not repeat it. The action's result is kept
+# here until the target page displays it.
 
 
 KEPT_MAX = 256
 
 
 class Receipts:
+    """The results of the most recent actions."""
+
     def __init__(self) -> None:
         self._kept: dict[str, tuple[Visitor, Done]] = {}
 
     def keep(self, who: Visitor, done: Done) -> str:
-        """Keep a receipt, and return its name, by which only the same visitor finds it."""
+        """Store a result and return its id. Only the same user can retrieve it."""
         self._kept.pop(done.request, None)
         self._kept[done.request] = who, done
         while len(self._kept) > KEPT_MAX:
@@ -54,7 +56,7 @@ class Receipts:
 
 
 Handler = Callable[[Request, Visitor], Awaitable[Response]]
-LOOK_AGAIN = (400, 409, 412)  # nothing was done, and the visitor can decide anew
+LOOK_AGAIN = (400, 409, 412)  # Nothing was done, and the user can decide again.
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
@@ -77,13 +79,18 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
 
 
 class _Pages:
+    """The request handlers of the pages."""
+
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._receipts = Receipts()
-        self._last: tuple[str, Status] | None = None  # for the page that says that the manager is down
+        # The last user and status, for the page that reports that the manager is down.
+        self._last: tuple[str, Status] | None = None
 
     def guarded(self, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
-        """A refusal becomes a page like the others, where the cluster can still be named."""
+        """Wrap a handler so that a refusal is rendered as a regular page, provided that some cluster status is
+        available.
+        """
 
         async def answer(request: Request) -> Response:
             who: Visitor = request.state.visitor
@@ -112,7 +119,9 @@ class _Pages:
         return _view_of(request, who, status, self._receipts.find(who, request.query_params.get("done", "")))
 
     async def _of_incident(self, who: Visitor) -> Status:
-        """What the link of an alert may see of the cluster. An answer may have ended the incident."""
+        """Return the minimal status that a client with an alert link may see. The incident may be gone, because an
+        answer can end it.
+        """
         try:
             questions = (await self._cluster.incident(who, who.incident)).questions
         except Refused as refused:
@@ -198,7 +207,7 @@ class _Pages:
     async def proof(self, request: Request, who: Visitor) -> Response:
         name = request.query_params.get("change", "")
         if name:
-            await self._cluster.change(who, name)  # it is there, and the visitor may see it
+            await self._cluster.change(who, name)  # Checks that the change exists and that the user may see it.
         return _page(proof(await self._view(request, who), name, await self._proof(who, name)))
 
     async def prove(self, request: Request, who: Visitor) -> Response:
@@ -210,7 +219,7 @@ class _Pages:
         return next((each for each in await self._cluster.proofs(who) if each.change == change), None)
 
     async def _proof_of_change(self, view: PageView, name: str) -> Element | None:
-        """The paragraph about the proof of a staged change. None for who may not see the whole cluster."""
+        """Return the paragraph about the proof of a staged change, or None if the user may not see the whole cluster."""
         try:
             return of_change(view, name, await self._proof(view.who, name))
         except Refused as refused:
@@ -223,7 +232,9 @@ class _Pages:
 
 
 def _etag(fields: dict[str, str]) -> str:
-    """The tag of the effects that the form has shown. Without it the cluster would do whatever it comes to by now."""
+    """Return the ETag of the effects that the form displayed. It is required: without it the action would run whatever
+    its effects are now.
+    """
     if not fields.get("etag"):
         raise Refused(400, "bad-form", "This form does not say which effects were seen.")
     return fields["etag"]

@@ -1,1 +1,4 @@
-"""The proof for the console: computed by a process of its own (`worker`), which `live/workers` starts, watches and ends."""
+"""Proofs (simulations of every single fault) for the console.
+
+A proof is computed in a separate process (`worker`), which `live/workers` starts, monitors and kills.
+"""

@@ -1,4 +1,4 @@
-"""What the worker is given, and what it gives back."""
+"""The input and output of the worker process that computes a proof (a simulation of every single fault)."""
 
 from __future__ import annotations
 
@@ -12,23 +12,22 @@ from ..values import Fault
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True):
-    """What a proof's process is asked. `cib`: what is proved. `present`: with what it is compared; b"": with nothing."""
+    """The input of the proof worker."""
 
     settings: Settings
-    cib: bytes
-    present: bytes = b""
+    cib: bytes  # The CIB to prove.
+    present: bytes = b""  # The CIB to compare it with, or b"" for no comparison.
 
 
 class ProofResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What a proof's process answers. `powerless`: a sentence for each cause by which fence devices cannot work. `problem`: why nothing
-    could be proved."""
+    """The output of the proof worker."""
 
     faults: tuple[Fault, ...] = ()
     not_simulated: tuple[str, ...] = ()
-    powerless: tuple[str, ...] = ()
+    powerless: tuple[str, ...] = ()  # One sentence for each reason why fence devices cannot work.
     is_maintained: bool = False
-    problem: str = ""
-    said_problem: Said | None = None
+    problem: str = ""  # Why nothing could be proved.
+    said_problem: Said | None = None  # `problem` as a localized message.
 
 
 def failed(why: Said) -> ProofResult:

@@ -1,6 +1,7 @@
-"""`python -m quorate.console.proving.worker`: a task on standard input, its result on standard output.
+"""The process that computes a proof (a simulation of every single fault) for the console.
 
-It works only when nobody else wants the processor, on one at a time, and is the first to end when memory runs out.
+`python -m quorate.console.proving.worker` reads a task from standard input and writes the result to standard output. It
+runs on one CPU at idle priority, and is killed first when memory runs out.
 """
 
 from __future__ import annotations
@@ -31,6 +32,9 @@ _WORST = 1000
 
 
 def worked_out(task: Task) -> ProofResult:
+    """Simulate the faults. Compare the outcomes with those of the current CIB if the task has one, and otherwise look
+    for remedies.
+    """
     try:
         inputs = given(task.settings, Cib.parse(task.cib), "the configuration", is_own=True)
         before = (
@@ -86,7 +90,9 @@ def _fault(each: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
 
 
 class TaskUnpickler(pickle.Unpickler):
-    """Reads a task. Between an upgrade and the reload it comes from a console of the last release, with the former names of classes."""
+    """Reads a task. Between an upgrade and the reload, the sender is a console of the previous release, which uses the
+    old class names.
+    """
 
     def find_class(self, module: str, name: str) -> object:
         tag = format_1.CLASS_TAGS.get(module, {}).get(name, "")
@@ -102,5 +108,6 @@ def _be_humble() -> None:
 
 if __name__ == "__main__":
     _be_humble()
-    task = TaskUnpickler(sys.stdin.buffer).load()  # of the console, which runs as the same user
+    # Trusted: it comes from the console, which runs as the same user.
+    task = TaskUnpickler(sys.stdin.buffer).load()
     sys.stdout.buffer.write(msgspec.json.encode(worked_out(task)))

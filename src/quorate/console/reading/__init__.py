@@ -1,1 +1,1 @@
-"""What the manager tells, as the values of the console. Pure: a look at the cluster goes in, values come out."""
+"""Pure functions that convert a snapshot of the manager's status into the console's values (`console/values`)."""

@@ -1,8 +1,8 @@
-"""What went wrong in the last days, for those who look at the cluster: incidents, their time lines, and their open questions. It is the
-account of `tools/history/incidents`, of what the cluster remembers.
+"""Recent incidents for the console, with their timelines and open questions.
 
-Decided here: by which names incidents are known. An id is made of names and of the node's boot, so that it is the same on every node, and
-an alert can name it. So one that has cost two nodes has two names, and each tells of its node.
+The incidents are reconstructed by `tools/history/incidents` from what the cluster remembers. This module assigns their
+ids. An id is built from names and the node's boot id, so it is the same on every node and an alert can refer to it. An
+incident in which two nodes were lost therefore has two ids, each of which describes one node.
 """
 
 from __future__ import annotations
@@ -34,20 +34,23 @@ _STARTS = frozenset({"start", "promote", "migrate_from"})
 
 
 class Case(msgspec.Struct, frozen=True, kw_only=True):
-    """An incident by one of its names, with all that the account has of it. `stays`: where services ran, also before it."""
+    """An incident under one of its ids, with the history behind it."""
 
     incident: Incident
     told: account.Incident
+    # The periods in which services ran on each node, including those before the incident.
     stays: Sequence[Stay]
 
 
 def _incident_id(node: str, boot_id: str) -> str:
-    """The id of the incident of a node that was lost or fenced in that boot."""
+    """Return the id of the incident in which a node was lost or fenced during this boot."""
     return f"{node}-{boot_id[:BOOT_CHARACTERS]}" if boot_id else node
 
 
 def cases(look: ClusterSnapshot, resources: Sequence[Resource]) -> list[Case]:
-    """The newest first. Of several with one name the newest has it; the others have the time of their beginning in theirs."""
+    """Return the recent incidents, newest first. If several have the same id, the newest keeps it and the others get
+    their start time appended.
+    """
     names: set[str] = set()
     found: list[Case] = []
     known = facts(look.reply, look.ws)
@@ -78,7 +81,7 @@ def _incident(one: account.Incident, name: str, text: Text, node: str, resources
 
 
 def _of_nodes(look: ClusterSnapshot, one: account.Incident) -> Iterator[Incident]:
-    """Each that was lost or fenced."""
+    """Yield an incident for each node that was lost or fenced."""
     requests = {fence.id: fence for fence in look.reply.fences}
     boots = dict.fromkeys(
         (fact.node, fact.key if fact.kind is EntryKind.LOST else requests[fact.key].boot_id)
@@ -122,7 +125,7 @@ def _text_of_node(name: str, fences: Sequence[FenceRecord], loss: Loss | None) -
 
 
 def _text_of_loss(name: str, loss: Loss | None) -> Text:
-    """The sentence about the loss of a node that was not fenced."""
+    """Return the text about a node that was lost and not fenced."""
     if loss is not None and loss.word:
         return told("warning" if loss.lapsed_at else "error", f"incident-{loss.word}", node=name, by=loss.by)
     if loss is not None and loss.lapsed_at:
@@ -131,7 +134,7 @@ def _text_of_loss(name: str, loss: Loss | None) -> Text:
 
 
 def _of_copies(one: account.Incident) -> Iterator[Incident]:
-    """Each service that was found running on several nodes."""
+    """Yield an incident for each service that was found running on several nodes."""
     for fact in {plain(fact.resource): fact for fact in one.facts if fact.kind is EntryKind.TWICE}.values():
         name = plain(fact.resource)
         text = told("error" if one.ends is None else "warning", "was-twice", name=name, nodes=fact.nodes)
@@ -140,7 +143,7 @@ def _of_copies(one: account.Incident) -> Iterator[Incident]:
 
 
 def _of_failures(one: account.Incident) -> Iterator[Incident]:
-    """Each on a node that is not itself what the incident is about."""
+    """Yield an incident for each resource failure, except on nodes that were lost or fenced in the same incident."""
     lost = {fact.node for fact in one.facts if fact.kind in (EntryKind.LOST, EntryKind.FENCING)}
     down = {each.resource for each in one.down}
     for name, node in dict.fromkeys(
@@ -155,13 +158,13 @@ def _failures(one: account.Incident) -> Iterator[Fact]:
 
 
 def within(resources: Iterable[Resource]) -> Iterator[Resource]:
-    """The resources and all that are inside them."""
+    """Yield the resources and all their descendants."""
     for each in resources:
         yield each
         yield from within(each.children)
 
 
-# Open questions, with what can be answered.
+# Open questions for the operator, with their possible answers.
 
 
 _LEVELS: Mapping[str, Level] = {"now": "warning", "no": "notice", "off": "error"}
@@ -174,7 +177,7 @@ def questions(reply: StatusReply) -> Iterator[Question]:
 
 
 def incident_of(question: str) -> str:
-    """The incident that the question with this id is about."""
+    """Return the id of the incident that a question is about, given the question's id."""
     _, _, place = question.partition(":")
     node, _, boot_id = place.partition(":")
     return _incident_id(node, boot_id)
@@ -192,10 +195,11 @@ def _text(question: OpenQuestion) -> Text:
     return told("error", "takeover-refused" if is_refused else "takeover", node=question.node)
 
 
-# An incident as a time line: marks on the lane of each node, and a bar for each time that a service ran somewhere.
+# The timeline of an incident: event markers in each node's lane, and a bar for each period in which a service ran on a
+# node.
 
 
-BEFORE_S = 120  # what ended so long before it is no part of the picture
+BEFORE_S = 120  # A period that ended this long before the incident is not shown.
 MarkKind = Literal["lost", "fencing", "fenced", "failure", "stop", "start", "promote", "demote", "return", "decision"]
 _MARKS: dict[str, Literal["start", "stop", "promote", "demote"]] = {
     "start": "start",
@@ -265,7 +269,7 @@ def _mark(fact: Fact, kind: MarkKind, text: Text) -> Mark:
 
 
 def _bars(case: Case) -> Iterator[Bar]:
-    """The bars of the services that an incident has touched: where they ran, and since when they answered there."""
+    """Yield a bar for each period in which a service affected by the incident was running on a node."""
     promoted = {(each.resource, each.node) for each in case.stays if each.is_promoted}
     for each in case.stays:
         if each.resource in case.incident.resources and not each.is_promoted and _is_near(each, case):

@@ -1,6 +1,6 @@
-"""The status of the cluster as one visitor may see it: all readings begin with it.
+"""A snapshot of the cluster status as one user may see it. It is the input of the other modules in this package.
 
-The manager's reply has only what this visitor may see. It is what `crm_mon` shows him.
+The manager's reply contains only what that user may see, which is what `crm_mon` would show them.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from quorate.tools.monitor.status import ClusterStatus, build
 
 
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
-    """The cluster's status at one moment. `reply` has a document; `status` is that, read as `crm_mon` does."""
+    """The cluster status at one moment."""
 
-    reply: StatusReply
+    reply: StatusReply  # Includes the CIB.
     now: LocalTime
-    status: ClusterStatus
+    status: ClusterStatus  # That CIB as `crm_mon` interprets it.
 
     @property
     def ws(self) -> WorkingSet:
@@ -31,5 +31,5 @@ def look(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:
 
 
 def document(reply: StatusReply) -> Cib:
-    """One's own copy."""
+    """Return a private copy of the CIB in a status reply."""
     return Cib.parse(reply.cib or b"")

@@ -1,4 +1,8 @@
-"""Resources with their states, places and failures, and the reasons for them. The state is the core's (`quorate.core.doctor.condition`)."""
+"""Builds the console's values for resources: their states, locations and failures, and the explanation of their
+placement.
+
+The state of a resource comes from `quorate.core.doctor.condition`.
+"""
 
 from __future__ import annotations
 
@@ -28,16 +32,17 @@ _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] 
     ResourceVariant.CLONE: "clone",
     ResourceVariant.BUNDLE: "bundle",
 }
-SETTLED = ("running", "disabled", "stopped")  # nothing goes on, and nothing is wrong by itself
+# No operation is in progress, and the state is not an error in itself.
+SETTLED = ("running", "disabled", "stopped")
 
 
 def is_service(resource: Resource) -> bool:
-    """Whether a resource is a service, and no fence device."""
+    """Return whether a resource is a service rather than a fence device."""
     return not resource.agent.startswith("stonith:")
 
 
 def resources(look: ClusterSnapshot) -> Iterator[Resource]:
-    """The top-level resources, as configured; then what still runs of removed ones."""
+    """Yield the top-level resources in configuration order, followed by removed resources that are still running."""
     found, names = all_failures(look), with_failures(look.ws)
     for rsc in look.ws.resources:
         if not rsc.removed or rsc.running_on:
@@ -90,7 +95,9 @@ def _resource(rsc: Known, found: list[Failure], names: Collection[str]) -> Resou
 
 
 def _without_idle_instances(rsc: Known, children: tuple[Resource, ...]) -> tuple[Resource, ...]:
-    """Anonymous instances that run nowhere say nothing; one stays, as what the clone is made of."""
+    """Drop the anonymous clone instances that run nowhere. If none is left, keep one to show what the clone consists
+    of.
+    """
     if rsc.kind is not ResourceVariant.CLONE or rsc.unique:
         return children
     active = tuple(child for child in children if child.places or child.state not in SETTLED)
@@ -105,7 +112,7 @@ def _places(rsc: Known) -> Iterator[Place]:
 
 
 def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Resource, ...]) -> Text | None:
-    """Why it is not as it should be."""
+    """Return why the resource is not in its desired state, or None if there is nothing to say."""
     if state == "disabled":
         return told("notice", "disabled")
     if inner := [child.text for child in children if child.state == state and child.text is not None]:
@@ -133,17 +140,20 @@ def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Re
     )
 
 
-# Why a resource runs where it does, or does not run: what `quorate explain` finds, as values.
+# The explanation of a resource's placement: the findings of `quorate explain`, as console values.
 
 
 def why(look: ClusterSnapshot, name: str) -> Why | None:
-    """Why a resource runs where it does, or nowhere. None: there is no such resource. Of a clone each node tells its best instance."""
+    """Explain why a resource runs where it does, or nowhere. Return None if there is no such resource.
+
+    For a clone, each node is described by the instance that fits it best.
+    """
     waiting = look.reply.waiting
     if causes.find(look.ws, name) is None:
         return None
     if (
         fails := next((each for each in waiting if each.code == "scheduler"), None)
-    ) is not None:  # it would fail here, too
+    ) is not None:  # The scheduler would fail here too.
         return Why(resource=name, text=of_manager(fails.text, fails.said, "error"))
     done = schedule(document(look.reply).root, look.now, explained=True)
     ws = done.working_set
@@ -215,7 +225,7 @@ def _node(name: str, views: Sequence[causes.Explanation], found: Sequence[trials
 
 
 def _command(remedy: str) -> str:
-    """The command in a remedy; "" for one that is advice in words."""
+    """Return the command in a remedy, or "" if the remedy is prose."""
     return remedy if remedy.startswith("crm") else ""
 
 

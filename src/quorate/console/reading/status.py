@@ -1,4 +1,4 @@
-"""The whole status, from one look, with its nodes, links and arbiters."""
+"""Builds the console's `Status` value from one snapshot, including the verdict, nodes, links and arbiters."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _encoder = msgspec.json.Encoder(order="deterministic")
 
 
 def status(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
-    """The status of the cluster for pages and API. Its `etag` is made of all it shows but the time."""
+    """Return the cluster status for the pages and the API. Its `etag` is a digest of everything in it except the time."""
     reply = look.reply
     services = tuple(resources(look))
     verdict, *more = points(look)
@@ -74,8 +74,8 @@ def digest(value: object) -> str:
 
 
 def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
-    """The newest first."""
-    found = reply.fences[::-1]  # the latest in the log first
+    """Return the fencing history, newest first."""
+    found = reply.fences[::-1]  # The latest log entry comes first.
     return tuple(
         Fencing(
             id=each.id,
@@ -96,12 +96,15 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
     )
 
 
-# How the cluster stands, as the core has it (`quorate.core.doctor.standing`), in the console's texts.
+# The verdict on the cluster's state (`quorate.core.doctor.standing`), converted to the console's texts.
 
 
-_BY_MANAGER = ("no-quorum", "stands-still", "warned")  # why: its own sentences say that, which are shown too
-_OWN = "cluster."  # steps: others come from the manager, whose sentences are shown too
-_ANSWER = "quorate takeover"  # where a person must decide, one of the two answers alone helps nobody
+# Verdicts whose reason is already given by the manager's own messages, which are shown too.
+_BY_MANAGER = ("no-quorum", "stands-still", "warned")
+# The code prefix of next steps to show here. The others come from the manager, whose messages are shown too.
+_OWN = "cluster."
+# Where an operator must decide, showing the command for only one of the two answers does not help.
+_ANSWER = "quorate takeover"
 _THE_SAME = {
     "manager.thin-quorum": "cluster.next-quorum",
     "manager.being-fenced": "cluster.down-fencing",
@@ -110,9 +113,13 @@ _THE_SAME = {
 
 
 def points(look: ClusterSnapshot) -> list[Text]:
-    """The most important first: its text is whole, with the reason and what to do, which also follow as texts of their own."""
+    """Return the texts of the verdict, the most important first.
+
+    The first text is complete, with the reason and the next step. Those two also follow as separate texts.
+    """
     first, *others = verdict(Cib(look.status.cib), look.now, look.reply)
-    whole = masked(in_words(in_full(replace(first, since=None), look.now)))  # its age would be another text each minute
+    # Without its age, which would change the text every minute.
+    whole = masked(in_words(in_full(replace(first, since=None), look.now)))
     texts = [replace(_with_command(first), text=whole)]
     if first.why and first.code not in _BY_MANAGER:
         texts.append(_text(first.why, first.level))
@@ -129,12 +136,14 @@ def _with_command(point: Point) -> Text:
 
 
 def _condition(point: Point) -> list[Text]:
-    """The text that says when or where a command is right, if it has such a condition. It stands before the command."""
+    """Return the text that says when or where a command applies, if it has such a condition. It is shown before the
+    command.
+    """
     return [replace(_text(point.step, point.level), command=point.line)] if point.has_condition else []
 
 
 def is_told(said: Sentence | None, points: Sequence[Text]) -> bool:
-    """Whether one of them says the same as this sentence of the manager."""
+    """Return whether one of `points` already says the same as this message from the manager."""
     if said is None:
         return False
     first = [
@@ -152,7 +161,8 @@ def _text(said: Said, level: Level) -> Text:
     return of_manager(in_words(said), said if isinstance(said, Sentence) else None, level)
 
 
-# What the status section remembers of operations: the last of each kind for each resource and node, with its time.
+# The operation history in the status section: the last operation of each kind for each resource and node, with its
+# time.
 
 
 TASKS = ("start", "stop", "promote", "demote", "migrate_from", "migrate_to")
@@ -164,7 +174,7 @@ class PastOperation(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     node: str
     task: str
-    is_done: bool  # and it has succeeded
+    is_done: bool  # It has completed successfully.
 
 
 def operations(ws: WorkingSet) -> Iterator[PastOperation]:
@@ -186,7 +196,7 @@ def operations(ws: WorkingSet) -> Iterator[PastOperation]:
 
 
 def _is_at_work(ws: WorkingSet) -> bool:
-    """Whether an operation is under way anywhere, the first run of a monitor excepted."""
+    """Return whether an operation is pending on any node, not counting the first run of a recurring monitor."""
     return any(
         record.get("op-status") == PENDING and record.get("interval", "0") == "0"
         for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
@@ -196,11 +206,13 @@ def _is_at_work(ws: WorkingSet) -> bool:
 Health = Literal["green", "yellow", "red"]
 _HEALTH: tuple[Health, ...] = ("red", "yellow")
 _REFUSED = ("held", "stale", "objects")
-POSTPONING = ("manual", "delay")  # arbiters that only make a takeover wait
+POSTPONING = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
 
 
 def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
-    """Members in the order of their ids, then remote and guest nodes. `consoles`: the addresses of their own ones, by name."""
+    """Yield the cluster nodes in order of id, then the remote and guest nodes. `consoles` has the URL of each node's
+    console by name.
+    """
     reply = look.reply
     fencing = being_fenced(reply)
     usage = {each.node: each for each in reply.usage}
@@ -246,7 +258,7 @@ def _memory(told: NodeUsage | None) -> dict[str, Any]:
 
 
 def _beside(node: Known, state: NodeState) -> Node:
-    """One that is no member."""
+    """Return the value for a remote or guest node."""
     return Node(
         name=node.name,
         id=0,
@@ -261,7 +273,7 @@ def _beside(node: Known, state: NodeState) -> Node:
 
 
 def shown_attributes(node: Known | None) -> dict[str, str]:
-    """A node's attributes, without secrets."""
+    """Return a node's attributes with secrets masked."""
     masks = Masks()
     found = attributes_of(node) if node is not None else []
     return {name: HIDDEN if masks.hides(name) else masks.text(value) for name, value in found}
@@ -291,7 +303,7 @@ def arbiters(reply: protocol.StatusReply) -> Iterator[Arbiter]:
 
 
 def _word(arbiter: protocol.ArbiterState) -> Literal["granted", "free", "refused", "silent", "unknown"]:
-    """The state of an arbiter in one word. Silence comes first: a grant that is not renewed will end."""
+    """Return the state of an arbiter. "silent" takes precedence, because a grant that is not renewed will expire."""
     if arbiter.kind in POSTPONING:
         return "free" if arbiter.granted else "refused"
     if arbiter.last == "silent":

@@ -1,4 +1,6 @@
-"""Texts for people: sentences with their codes, and texts that have come ready."""
+"""Builds the console's `Text` values from localized messages and from plain strings, masking secrets where an agent may
+be quoted.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +12,12 @@ from ..values import Level, Text
 
 
 def told(level: Level, code: str, /, *, command: str = "", **fields: Field) -> Text:
-    """A sentence of `quorate.model.words.english.cluster`."""
+    """Return the text for a message in `quorate.model.words.english.cluster`."""
     return _text(level, say(f"cluster.{code}", **fields), command)
 
 
 def effect(level: Level, code: str, /, *, command: str = "", **fields: Field) -> Text:
-    """One of `quorate.model.words.english.effects`."""
+    """Return the text for a message in `quorate.model.words.english.effects`."""
     return _text(level, say(f"effects.{code}", **fields), command)
 
 
@@ -28,27 +30,29 @@ def plain(text: str, level: Level = "notice", command: str = "") -> Text:
 
 
 def of_manager(text: str, said: Sentence | None, level: Level) -> Text:
-    """`said` None: a text that has no code, or comes from a manager that gives none."""
+    """Return the text for a message from the manager. `message` is None if the text has no code, or the manager sends
+    none.
+    """
     if said is None:
         return plain(masked(text), level)
     return Text(text=masked(text), level=level, code=said.code, said=with_texts(said, masked))
 
 
 def of_sentence(said: Sentence, level: Level) -> Text:
-    """One that may quote an agent."""
+    """Return the text for a message that may quote an agent."""
     return _text(level, with_texts(said, masked), "")
 
 
 def of_explain(said: Sentence, command: str = "") -> Text:
-    """One of `quorate.model.words.english.why`: it may quote an agent."""
+    """Return the text for a message in `quorate.model.words.english.why`, which may quote an agent."""
     return _text("notice", with_texts(said, masked), command)
 
 
 def quoted(said: Said) -> Said:
-    """What may quote an agent, without secrets."""
+    """Mask the secrets in a message that may quote an agent."""
     return with_texts(said, masked) if isinstance(said, Sentence) else masked(said)
 
 
 def masked(text: str) -> str:
-    """What an agent wrote may hold what it was given."""
+    """Mask the secrets in a string. An agent's output may contain the parameters that were passed to it."""
     return Masks().text(text) if text else ""

@@ -1,6 +1,9 @@
-"""What pages and API share: forms, refusals, and the guard in front of all routes.
+"""What the pages and the API share: forms, error responses, and the guard (the middleware in front of all routes).
 
-A form that acts has a hidden field `FORM_TOKEN` with the value `form_token(request)`; JavaScript sends it as the header `X-Form-Token`. The
-guard refuses a browser's POST without it, so no page has to look. `form_of(request)` gives the fields. Paths below `/static/` are for
-everybody; each other one has `request.state.visitor`. A `Refused` that leaves a route becomes an answer by `refusal`.
+A form that changes something has a hidden field `FORM_TOKEN` with the CSRF token `form_token(request)`; JavaScript
+sends it in the header `X-Form-Token`. The guard refuses a browser's POST without it, so no page has to check.
+`read_form(request)` returns the fields.
+
+Paths under `/static/` are public. For every other path, `request.state.visitor` is the authenticated user. A `Refused`
+that a route raises is turned into a response by `refusal_response`.
 """

@@ -1,4 +1,4 @@
-"""HTML and SVG as a tree. What comes in as text can only become text: nothing here reads markup."""
+"""Builds HTML and SVG as element trees. Nothing here parses markup, so a string can only ever become text."""
 
 from __future__ import annotations
 
@@ -16,14 +16,18 @@ Value = str | int | float | bool | None
 
 
 def clean(text: str) -> str:
-    """The text without what no tree may hold, and without signs that turn the direction of the text around them: a name could be read as
-    another."""
+    """Replace characters that XML forbids, and bidirectional control characters, which could make one name look like
+    another.
+    """
     return UNSEEN.sub("\ufffd", text)
 
 
 def element(tag: str, /, *children: Child, **attributes: Value) -> Element:
-    """Make an HTML element. `class_` is `class`, `aria_label` is `aria-label`. An attribute that is None or False is left out; True stands
-    without a value."""
+    """Create an HTML element.
+
+    `class_` becomes `class`, and `aria_label` becomes `aria-label`. An attribute that is None or False is omitted, and
+    one that is True has no value.
+    """
     made = etree.Element(tag)
     for name, value in attributes.items():
         if value is not None and value is not False:
@@ -33,7 +37,7 @@ def element(tag: str, /, *children: Child, **attributes: Value) -> Element:
 
 
 def with_commands(text: str) -> Child:
-    """What stands between backquotes is to be typed."""
+    """Return the text with the parts between backticks, which are commands, as `<code>` elements."""
     parts = text.split("`")
     if len(parts) == 1 or len(parts) % 2 == 0:
         return text
@@ -41,7 +45,7 @@ def with_commands(text: str) -> Child:
 
 
 def remedy(text: str) -> Child:
-    """The remedy of a refusal: a command, or a sentence, which begins with a capital letter."""
+    """Render the remedy of a refusal. It is a sentence if it starts with a capital letter, and otherwise a command."""
     return with_commands(text) if text[:1].isupper() else element("code", text)
 
 
@@ -51,8 +55,9 @@ def _fill(parent: Element, children: Iterable[Child]) -> None:
             _write(parent, clean(child))
         elif isinstance(child, etree._Element):
             if len(parent) and not parent[-1].tail:
-                parent[-1].tail = " "  # who listens to the page, or copies from it, gets words and not one long one
-            parent.append(child if child.getparent() is None else deepcopy(child))  # a tree has each element once
+                parent[-1].tail = " "  # Keeps words apart for screen readers and for copying.
+            # An element can be in a tree only once.
+            parent.append(child if child.getparent() is None else deepcopy(child))
         elif child is not None:
             _fill(parent, child)
 

@@ -1,8 +1,10 @@
-"""What stands before all routes: known names of the host, who asks, how much, and whether a browser's act comes from our own page.
+"""The middleware in front of all console routes. It checks the Host header, authenticates, limits rates and sizes, and
+prevents CSRF.
 
-Each client (a session, a token, a link that the cluster has made, or an address that is nobody yet) has 10 requests a second, with bursts,
-and 16 streams. So strangers compete only with strangers, also where all come through one proxy. Connections are bounded by the entrance
-(`host/web`). A stream ends when its session does.
+Each client gets 10 requests per second, with bursts, and 16 event streams. A client is a session, a token, a link that
+the cluster has signed, or the address of an anonymous sender. Anonymous senders therefore compete only with each other,
+even if all traffic comes through one proxy. The number of connections is limited by the listener (`host/web`). A stream
+is closed when its session ends.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from quorate.model.sentences import say
 from ..cluster import Refused, Visitor
 from .page import refusal
 
-# Forms: their fields, and the token by which the guard knows that the page was ours.
+# Forms: their fields, and the CSRF token that proves that a form came from one of the console's pages.
 
 
 FORM_TOKEN = "form-token"
@@ -35,12 +37,14 @@ _FIELDS_MAX = 200
 
 
 def form_token(request: Request) -> str:
-    """The token that the visitor's forms carry. It is "" for a visitor without a session, who needs none."""
+    """Return the CSRF token for this user's forms. It is "" for a client without a session, which needs none."""
     return str(getattr(request.state, "form_token", ""))
 
 
 async def form_of(request: Request) -> dict[str, str]:
-    """The fields; of one that comes twice the last. Raises Refused for what is no form."""
+    """Return the fields of a submitted form. If a field occurs twice, the last value wins. Raises Refused if the body
+    is not a form.
+    """
     return fields(request.headers.get("content-type", ""), await request.body())
 
 
@@ -58,17 +62,18 @@ TOO_MANY = say("entry.too-many")
 STREAMS_MAX = 16
 BODY_BYTES_MAX = 8 * 1024 * 1024
 STRANGERS_BODY_BYTES_MAX = 4096
-BODIES_BYTES_MAX = 4 * BODY_BYTES_MAX  # of all requests that are under way; one user has a quarter of it
-SMALL_BODY_BYTES = 64 * 1024  # there is always room for one, such as an act
+BODIES_BYTES_MAX = 4 * BODY_BYTES_MAX  # The total for all requests in flight. One user may use a quarter of it.
+SMALL_BODY_BYTES = 64 * 1024  # A body up to this size, such as an action, is always accepted.
 SAFE = ("GET", "HEAD", "OPTIONS")
-STATIC = "/static/"  # costs no more than a refusal
-SESSION_SECONDS = 5.0  # how soon a stream notices that its session has ended
+STATIC = "/static/"  # Not rate-limited, because serving a static file costs no more than refusing it.
+SESSION_SECONDS = 5.0  # How soon a stream notices that its session has ended.
 HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "font-src 'self'; manifest-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'",
     "Cache-Control": "no-store",
-    "Referrer-Policy": "same-origin",  # without any, browsers would send a form from the origin `null`
+    # With no referrer at all, browsers would submit forms with the origin `null`.
+    "Referrer-Policy": "same-origin",
     "X-Content-Type-Options": "nosniff",
     "Cross-Origin-Opener-Policy": "same-origin",
     "Cross-Origin-Resource-Policy": "same-origin",
@@ -76,25 +81,31 @@ HEADERS = {
 
 
 class Visit(msgspec.Struct, frozen=True, kw_only=True):
-    """A visitor who was let in. `client`: whose requests are counted together. `form_token`: of a browser's session; "" for a program with
-    a token of its own. `is_good`: whether the session or the token still counts."""
+    """The result of authenticating a request."""
 
     visitor: Visitor
-    client: str
-    form_token: str = ""
-    is_good: Callable[[], Awaitable[bool]]
+    client: str  # The rate-limit key.
+    form_token: str = ""  # The CSRF token of a browser session, or "" for a program with a bearer token.
+    is_good: Callable[[], Awaitable[bool]]  # Checks whether the session or token is still valid.
 
 
 class Door(Protocol):
+    """Identifies the sender of a request for the guard."""
+
     async def visit(self, request: Request) -> Visit | None:
-        """Who makes this request. None for what is open to everybody. Raises Refused."""
+        """Authenticate a request. Return None if the path is public. Raises Refused."""
 
     async def client(self, request: Request, body: bytes) -> str:
-        """Whose request this is of what is open to everybody: of a session, or of a link of the cluster. "": a stranger's."""
+        """Return the rate-limit key of a request to a public page (its session or signed link), or "" if the sender is
+        anonymous.
+        """
 
 
 class Guard:
-    """The checks that every request passes before the application gets it. `names`: of the host, in lower case; empty: any."""
+    """The checks that every request must pass before it reaches the application.
+
+    `names` are the accepted host names, in lower case. If there are none, any name is accepted.
+    """
 
     def __init__(self, app: ASGIApp, door: Door, names: Collection[str], now: Callable[[], int]) -> None:
         self._app = app
@@ -103,7 +114,8 @@ class Guard:
         self._now = now
         self._rates = Rates()
         self._streams: Counter[str] = Counter()
-        self._held: Counter[str] = Counter()  # bytes of bodies, by user; "" are strangers
+        # Bytes of request bodies in memory, by user. "" stands for anonymous clients.
+        self._held: Counter[str] = Counter()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -139,7 +151,7 @@ class Guard:
             raise Refused(421, "unknown-host", f"This console is not known as {name or 'nothing'}.", remedy=remedy)
 
     async def _let_in(self, request: Request) -> Visit | None:
-        """Who is refused counts by his address, as everybody does who is nobody yet."""
+        """Authenticate and rate-limit a request. A refused sender is counted by address, like any anonymous one."""
         try:
             visit = await self._door.visit(request)
         except Refused:
@@ -157,7 +169,7 @@ class Guard:
         self._count(client or _address(request))
 
     async def _act(self, request: Request, visit: Visit | None, user: str) -> bytes:
-        """The body, once it is known that its sender meant it. Raises Refused."""
+        """Read the body of a state-changing request, and check that it is not a cross-site forgery. Raises Refused."""
         if visit is None:
             try:
                 _check_origin(request)
@@ -178,7 +190,9 @@ class Guard:
             raise Refused(429, "too-many-requests", TOO_MANY)
 
     async def _body(self, request: Request, most: int, user: str) -> bytes:
-        """Read the body of a request. It counts in `_held` from its first piece on, until it is answered. Raises Refused."""
+        """Read the body of a request. It counts toward `_body_bytes` from its first chunk until the response is sent.
+        Raises Refused.
+        """
         announced = request.headers.get("content-length", "0")
         if not announced.isdigit():
             raise Refused(400, "bad-length", "The length of the request is not a number.")
@@ -213,7 +227,7 @@ def _address(request: Request) -> str:
 
 
 def _check_origin(request: Request) -> None:
-    """Refuse a request that comes from another site's page. A proxy may speak TLS for us, so the scheme does not count."""
+    """Refuse a request that comes from another site's page. The scheme is ignored, because a proxy may terminate TLS."""
     origin, site = request.headers.get("origin"), request.headers.get("sec-fetch-site", "same-origin")
     host = request.headers.get("host", "").lower()
     if (origin is not None and origin.lower().partition("://")[2] != host) or site not in ("same-origin", "none"):
@@ -229,7 +243,7 @@ def _check_form(request: Request, body: bytes, expected: str) -> None:
 
 
 def _again(body: bytes, receive: Receive) -> Receive:
-    """What was read is given to who asks next."""
+    """Return an ASGI `receive` function that first yields the body that has already been read."""
     waiting: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
 
     async def received() -> Message:
@@ -250,7 +264,9 @@ def _with_headers(send: Send) -> Send:
 
 
 class _Answer:
-    """One answer of the application; of a stream it keeps the number and the end."""
+    """Runs the application for one request. If the response is an event stream, counts it and closes it when its
+    session ends.
+    """
 
     def __init__(
         self, app: ASGIApp, scope: Scope, receive: Receive, send: Send, visit: Visit | None, streams: Counter[str]
@@ -265,7 +281,9 @@ class _Answer:
         await self._app(self._scope, self._receive, self._sent)
 
     async def run(self) -> None:
-        """Answer the request, and end a stream when its session no longer counts. Raises Refused for a stream too many."""
+        """Serve the request, and close a stream once its session is no longer valid. Raises Refused if the client has
+        too many streams.
+        """
         task = asyncio.create_task(self._work())
         try:
             while not task.done():
@@ -281,7 +299,7 @@ class _Answer:
             task.cancel()
             if self._is_stream and self._visit:
                 self._streams[self._visit.client] -= 1
-                self._streams += Counter()  # who has none is forgotten
+                self._streams += Counter()  # Drops the clients whose count is zero.
 
     async def _sent(self, message: Message) -> None:
         if message["type"] == "http.response.start" and self._visit:

@@ -1,5 +1,6 @@
-"""The plain pages of the door, and refusals, in the visitor's language. A page is a tree with a
-sentence and a button, so texts stay texts.
+"""Minimal pages for logging in and for errors, in the user's language, and error responses for the API.
+
+Such a page has a sentence and a button. It is built as an element tree, so text cannot inject HTML.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from quorate.model.words import in_words
 from ..cluster import Refused
 from .elements import Child, Element, element, html, remedy
 
-# The languages of the pages, and which one a browser asks for.
+# The languages of the pages, and selection of the one that a browser prefers.
 
 
 ENGLISH, CHINESE = "english", "chinese"
@@ -24,7 +25,7 @@ TAGS = {ENGLISH: "en", CHINESE: "zh-Hans"}
 
 
 def language_of(accepted: str) -> str:
-    """The language for the header Accept-Language: the first that there is, by weight; else English."""
+    """Return the supported language with the highest weight in an Accept-Language header, or English if there is none."""
     wanted: list[tuple[float, str]] = []
     for part in accepted.split(",")[:20]:
         tag, _, weight = part.strip().partition(";q=")
@@ -38,11 +39,11 @@ def language_of(accepted: str) -> str:
     return ENGLISH
 
 
-STYLE, ICON = "/static/page.css", "/static/icon.svg"  # of all pages
+STYLE, ICON = "/static/page.css", "/static/icon.svg"  # Shared by all pages.
 
 
 def said(request: Request, sentence: Said) -> str:
-    """A sentence in the visitor's language."""
+    """Return the text of a message in the user's language."""
     return in_words(sentence, _language(request))
 
 
@@ -71,7 +72,7 @@ def _language(request: Request) -> str:
     return language_of(request.headers.get("accept-language", ""))
 
 
-# A refusal as an answer: a page for people, `application/problem+json` for programs.
+# The response for a refusal: an HTML page for browsers, and `application/problem+json` for programs.
 
 
 API = "/api/"
@@ -79,7 +80,10 @@ _RETRY_SECONDS = "1"
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
-    """RFC 9457, with the code, the remedy and Pacemaker's exit code. `said`: `detail` as code and fields, where it has them."""
+    """An error response as in RFC 9457, extended with an error code, a remedy and Pacemaker's exit code.
+
+    `said` is `detail` as a localized message (a code and fields), if there is one.
+    """
 
     title: str
     status: int
@@ -111,7 +115,7 @@ def refusal(request: Request, refused: Refused) -> Response:
         )
         return Response(msgspec.json.encode(problem), refused.status, headers, "application/problem+json")
     if refused.status == 429 and request.method == "GET":
-        headers["Refresh"] = _RETRY_SECONDS  # the browser asks again by itself
+        headers["Refresh"] = _RETRY_SECONDS  # The browser retries by itself.
     helps = element("p", said(request, say("entry.to-do")), " ", remedy(refused.remedy)) if refused.remedy else None
     return page(
         request, said(request, refused.text.said or refused.text.text), helps, status=refused.status, headers=headers

@@ -1,2 +1,5 @@
-"""What access lists leave of the cluster for a user, and what they let him change. The manager decides by it, and the console tells it
-beforehand; so it loads nothing of the manager."""
+"""ACL enforcement: what a restricted user may see of the cluster, and what they may change.
+
+The manager enforces these rules, and the web console uses them to predict the outcome. This package therefore imports
+nothing from the manager.
+"""

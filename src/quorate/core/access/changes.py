@@ -1,10 +1,13 @@
-"""A change of the configuration where it arrives: what is refused before anything is searched for or sent to other nodes.
+"""Checks a CIB change on the node that receives it, before any XPath search runs or anything is sent to other nodes.
 
-Rights come first: who may write nothing is told so at once, and what another restricted user asks for is tried on a copy. Then what an
-XPath means is looked for here, and the log names it by ids (`model/cib/paths`), so that no node searches when it applies the entry.
-Searches that may take long are not done in this process, on which the node's services depend: who asks does them, as `cibadmin` does.
+Permissions are checked first. A user without any write permission is rejected at once, and the change of any other
+restricted user (one to whom ACLs apply) is tried on a copy.
 
-An entry that an older release has logged is applied as it stands, whatever it searches for.
+An XPath is then resolved here, and the log entry names the matches by id (`model/cib/paths`), so that no node has to
+search when it applies the entry. Searches that may be slow are not run in this process, because the node's services
+depend on it. The client runs them, as `cibadmin` does.
+
+An entry that an older release has logged is applied as it is, whatever it searches for.
 """
 
 from __future__ import annotations
@@ -32,21 +35,23 @@ from quorate.model.sentences import Said, Sentence, say
 RC_PERMISSION, RC_USAGE, RC_DATA = ExitCode.INSUFFICIENT_PRIV.value, ExitCode.USAGE.value, ExitCode.DATAERR.value
 RC_CONFIGURATION, RC_NO_SUCH = ExitCode.CONFIG.value, ExitCode.NOSUCH.value
 
-SEARCHING = ("create", "modify", "replace", "delete", "delete-all")  # changes of what an XPath finds
-ELEMENTS_MAX = 2_000  # of a change by a restricted user
-FOUND_MAX = 500  # by the XPath of one
-SEARCHES_MAX = 100  # of a patch set by one, among its paths
-BYTES_MAX = (
-    8 * 2**20
-)  # of the configuration, and of the status: many small changes of one user must not fill the memory of all nodes
-DEPTH_MAX = 64  # of elements inside each other: of 256 nobody can read the document any more, neither from the disk nor from another node
-ATTRIBUTES_MAX = 200  # of one element: far more than any has that the cluster knows, and few enough to go through all of them for each
+SEARCHING = ("create", "modify", "replace", "delete", "delete-all")  # The kinds of change that accept an XPath.
+ELEMENTS_MAX = 2_000  # The most elements in a change by a restricted user.
+FOUND_MAX = 500  # The most XPath matches for such a change.
+SEARCHES_MAX = 100  # The most paths that need a search in a restricted user's patch set.
+# The size limit of the configuration, and of the status: one user's many small changes must not fill the memory of all
+# nodes.
+BYTES_MAX = 8 * 2**20
+# The nesting limit. At a depth of 256 the document could no longer be parsed, whether from disk or from another node.
+DEPTH_MAX = 64
+# The limit per element: far more than any known element has, yet small enough for a quadratic pass over the attributes.
+ATTRIBUTES_MAX = 200
 _TOO_DEEP = etree.XPath(f"boolean({'/'.join('*' * DEPTH_MAX)})")
-_UTF_8 = lazy_pattern(rb"\s*<[^?\0]")  # without a declaration it can be nothing else
+_UTF_8 = lazy_pattern(rb"\s*<[^?\0]")  # XML without a declaration can only be UTF-8.
 
 
 class ChangeRefusal(msgspec.Struct, frozen=True):
-    """The answer to a change that is not logged; rc 0: there is nothing to do."""
+    """The reply to a change that is not logged. An `rc` of 0 means that there is nothing to do."""
 
     rc: int
     message: Said
@@ -59,7 +64,10 @@ def not_quick(search: str) -> ChangeRefusal:
 def clearing_refused(
     cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall: int
 ) -> ChangeRefusal | None:
-    """Who may delete a resource's history and fail counts may have them forgotten. So it is in Pacemaker."""
+    """Return why the user may not clean up a resource, or None.
+
+    As in Pacemaker, a cleanup needs permission to delete the resource's history and fail counts.
+    """
     if not acl.is_restricted(cib, user, wall):
         return None
     if refused := _writes_nothing(cib, user, groups):
@@ -67,7 +75,8 @@ def clearing_refused(
     permissions = acl.Permissions(cib, acl.permissions_of(cib, user, groups))
     if all(acl_changes.may_remove(permissions, each) for each in clearing.concerned(cib, cleared)):
         return None
-    resource = cleared.resource or say("refusals.every-resource")  # no name of another: the user may not know it
+    # Do not name other resources: they may be hidden from the user.
+    resource = cleared.resource or say("refusals.every-resource")
     where = say("refusals.on-node", node=cleared.node) if cleared.node else ""
     return ChangeRefusal(RC_PERMISSION, say("refusals.clears-nothing", user=user, resource=resource, where=where))
 
@@ -79,30 +88,35 @@ def _writes_nothing(cib: Cib, user: str, groups: tuple[str, ...]) -> ChangeRefus
 
 
 def _too_large(cib: Cib, request: protocol.CibChange) -> ChangeRefusal | None:
-    """Every element is judged, by every node, and meanwhile their managers do nothing else."""
+    """Refuse a change with too many elements. Every node checks each element, and its manager does nothing else in the
+    meantime.
+    """
     count, room = _elements_in(request.xml or b""), ELEMENTS_MAX
     if count <= room:
         return None
     if request.kind == "replace" and request.xpath is None and request.section in (None, "all", "cib", "configuration"):
-        room += sum(1 for _ in cib.root.iter())  # what is there is brought along
+        room += sum(1 for _ in cib.root.iter())  # A full replacement also contains the existing elements.
     return ChangeRefusal(RC_DATA, say("refusals.too-many-elements", count=count, most=room)) if count > room else None
 
 
 def _elements_in(xml: bytes) -> int:
-    """The number of elements in the XML. It is counted without parsing where an angle bracket can only be written as one. UTF-7 writes it
-    in another way as well."""
+    """Return the number of elements in the XML.
+
+    UTF-8 is counted without parsing, because it has only one way to write an angle bracket. Other encodings are parsed:
+    UTF-7, for example, has a second way.
+    """
     if _UTF_8.match(xml) is not None:
         return xml.count(b"<") - xml.count(b"</")
     try:
         return sum(1 for _ in parse_fragment(xml).iter())
     except CibError:
-        return 0  # who applies it says what is wrong with it
+        return 0  # The error is reported when the change is applied.
 
 
 def refusal(
     cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int
 ) -> ChangeRefusal | None:
-    """Why a change is refused, or None. It is judged by what the request says, whatever it would find."""
+    """Return why a change is refused, or None. Only the request itself is examined, not what its XPath would match."""
     is_restricted = acl.is_restricted(cib, user, wall)
     if is_restricted and (refused := _writes_nothing(cib, user, groups) or _too_large(cib, request)):
         return refused
@@ -118,12 +132,15 @@ def refusal(
 
 
 def _search_in(xml: bytes | None, searches_max: int | None) -> str:
-    """The first path of a patch set that is no path; "" when there is none. `searches_max`: how many may have other tests than for ids and
-    the like, so that all siblings are gone through."""
+    """Return the first path in a patch set that is not a plain path or exceeds `searches_max`, or "" if there is none.
+
+    `searches_max` limits the number of paths that test something other than ids and the like, and so need a scan of all
+    siblings.
+    """
     try:
         top = parse_fragment(xml or b"")
     except CibError:
-        return ""  # who applies it says what is wrong with it
+        return ""  # The error is reported when the change is applied.
     searched = 0
     for change in top.iterchildren("change"):
         path = change.get("path", "/cib")
@@ -136,14 +153,17 @@ def _search_in(xml: bytes | None, searches_max: int | None) -> str:
 
 
 def crowded(xml: bytes | None) -> ChangeRefusal | None:
-    """One element with thousands of attributes, whoever brings it: libxml2 goes through all of them for each that is read or set. No
-    element that the cluster knows has thirty."""
+    """Refuse XML in which an element has more than `ATTRIBUTES_MAX` attributes, from any user.
+
+    libxml2 scans all attributes of an element for each one that is read or set. No element that the cluster knows has
+    as many as thirty.
+    """
     if xml is None or not _may_be_crowded(xml):
         return None
     try:
         top = parse_fragment(xml)
     except CibError:
-        return None  # who applies it says what is wrong with it
+        return None  # The error is reported when the change is applied.
     for element in top.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
             return ChangeRefusal(RC_DATA, flaw_of_crowded(element, ATTRIBUTES_MAX).said)
@@ -151,15 +171,19 @@ def crowded(xml: bytes | None) -> ChangeRefusal | None:
 
 
 def _may_be_crowded(xml: bytes) -> bool:
-    """Whether the XML may have too many attributes, judged without parsing it: a tag with so many equals signs, or a patch set with so many
-    attributes."""
+    """Return whether the XML may have too many attributes, without parsing it.
+
+    It counts the equals signs in each tag, and the attribute changes in a patch set.
+    """
     if _UTF_8.match(xml) is None or xml.count(b"<change-attr") > ATTRIBUTES_MAX:
         return True
     return any(tag.count(b"=") > ATTRIBUTES_MAX for tag in xml.split(b"<"))
 
 
 def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
-    """The entry as it is logged: what it means is named by ids, and its author may do it."""
+    """Return the entry as it will be logged, with its XPath resolved to ids and its author's permissions checked, or a
+    refusal.
+    """
     if refused := crowded(entry.xml):
         return refused
     is_restricted = acl.is_restricted(cib, entry.user, entry.at)
@@ -185,8 +209,11 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
 
 
 def _tried(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
-    """Try a change on a copy, and return why it is refused, or None. What nobody foresaw is a refusal, as in the log: it must not end the
-    manager of the node where somebody asks."""
+    """Try a change on a copy, and return why it is refused, or None.
+
+    An unexpected exception becomes a refusal, as it does when the log is applied. It must not crash the manager of the
+    node that received the request.
+    """
     before = _concerned(cib, entry)
     try:
         after, reports = tried(before, entry.user, operation_of(entry), entry.groups)
@@ -209,7 +236,10 @@ def _tried(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
 
 
 def _overfills(after: Element, before: Element) -> bool:
-    """Each section by itself: the status of a large cluster is nobody's fault."""
+    """Return whether a section has grown and is larger than `BYTES_MAX`.
+
+    Each section is checked on its own, because a user is not to blame for the status of a large cluster.
+    """
     size = len(etree.tostring(after))
     return size > BYTES_MAX and size > len(etree.tostring(before))
 
@@ -229,7 +259,7 @@ def _by_ids(entry: entries.Change, found: list[Element]) -> entries.Change | Cha
 
 
 def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Element]:
-    """A restricted user finds nothing that he may not see, and nothing by a value that he may not see."""
+    """Return the matches that a restricted user may read, and that were not selected by a value hidden from that user."""
     permissions = acl.Permissions(cib, acl.permissions_of(cib, entry.user, entry.groups))
     names = paths.tested(entry.xpath or "")
     return [
@@ -243,8 +273,9 @@ def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Ele
 
 
 def _concerned(cib: Cib, entry: entries.Change) -> Cib:
-    """The CIB on which to try a change. It is without the status, most of a large document, where the change can have nothing to do with
-    that."""
+    """Return the CIB on which to try a change. The status, which is most of a large CIB, is left out if the change
+    cannot involve it.
+    """
     if entry.xpath is not None:
         is_inside = entry.xpath.startswith("/cib/configuration/")
     else:
@@ -258,36 +289,44 @@ def _concerned(cib: Cib, entry: entries.Change) -> Cib:
 
 
 def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> list[Flaw]:
-    """Complaints about an operation that a user asks for; the document stays as it is. None: it may be run."""
+    """Return the errors that forbid a user's operation, without changing the CIB. An empty list means that it may run."""
     return tried(cib, user, operation, groups)[1]
 
 
 def tried(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> tuple[Cib, list[Flaw]]:
-    """Run an operation on a copy: the document that would come of it, and the complaints of `check`."""
+    """Run an operation on a copy. Return the resulting CIB and the errors that `check` reports."""
     after = cib.copy()
     tried_one = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
     outcome = apply(after, tried_one, with_patch=False, attributes_max=ATTRIBUTES_MAX)
     return after, [report for report in outcome.reports if report.code in (CODE, CROWDED)]
 
 
-# What a right to write means in the status section, where the cluster keeps what it has found out.
-# An access list cannot allow deletion alone. So who may have a resource's failures forgotten (`crm_resource --cleanup`) has the right to
-# write its history and its fail counts, as in Pacemaker. Whoever writes a history, an attribute such as `terminate` or a promotion score
-# by hand can have programs started and stopped that nobody has configured, and nodes fenced. That is not what such a right was given for:
-# by hand, restricted users only delete whole histories and failures there, set attributes that a permission means by name, and write
-# tickets. Who may write the resources can run every program as root, and is not held up.
-# It is decided where a change arrives, and not again when the log is applied. Pacemaker has no such bounds (docs/decisions/0290).
+# Limits on write permissions in the status section.
+# An ACL cannot allow deletion alone. So, as in Pacemaker, a user who may clean up a resource (`crm_resource --cleanup`)
+# has permission to
+# write its history and fail counts. But by writing a history, an attribute such as `terminate`, or a promotion score,
+# that user could have
+# unconfigured programs started and stopped, and nodes fenced. The permission was not given for that.
+# In the status section, restricted users may therefore only delete whole histories and failures, set attributes that a
+# permission names
+# explicitly, and write tickets. A user who may write the resources section can run any program as root anyway, and is
+# not limited.
+# This is checked on the node that receives the change, and not again when the log is applied. Pacemaker has no such
+# limits
+# (docs/decisions/0290).
 
-ORDERS = frozenset(
-    {"terminate", "shutdown"}
-)  # attributes by which a node is fenced or stopped: there are requests for that
+# Attributes that make the cluster fence or shut down a node. There are dedicated requests for that.
+ORDERS = frozenset({"terminate", "shutdown"})
 _STRANGER = "any-other"
 _HOLDERS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
 
 
 def objection(before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, keeps_status: bool) -> Sentence | None:
-    """Why a change is refused that the access lists allow. `after`: a copy, which is of no use afterwards. `keeps_status`: whatever
-    status the change brings, the present one stays."""
+    """Return why a change is refused although the ACLs allow it, or None.
+
+    `after` must be a copy, because this function modifies it. `keeps_status` is true if the current status is kept,
+    whatever status the change contains.
+    """
     rules = acl.permissions_of(before, user, groups)
     resources = before.section("resources")
     if resources is not None and acl.Permissions(before, rules).may_write(resources):
@@ -315,7 +354,9 @@ def objection(before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, ke
 
 
 def _find_permanent_orders(cib: Cib) -> set[tuple[str, str, str]]:
-    """Return node, name and value of each of the `ORDERS` in the section `nodes`. The scheduler obeys them there as in the status."""
+    """Return (node, name, value) for each of the `CONTROL_ATTRIBUTES` in the `nodes` section. The scheduler obeys them
+    there as it does in the status.
+    """
 
     def resolve(element: Element) -> Element:
         target = cib.find_id(reference) if (reference := element.get("id-ref")) else None
@@ -331,7 +372,10 @@ def _find_permanent_orders(cib: Cib) -> set[tuple[str, str, str]]:
 
 
 def _names_of_failures(cib: Cib) -> set[tuple[str | None, ...]]:
-    """Options and parameters of the configuration that look like a fail count. A permission for `-web#` everywhere would allow them."""
+    """Return the options and parameters in the configuration whose names look like a fail count.
+
+    A permission that matches `-web#` anywhere in the CIB would allow writing them.
+    """
     pairs = cib.configuration.iter("nvpair")
     return {
         (each.get("id"), each.get("name"), each.get("value"))
@@ -341,8 +385,10 @@ def _names_of_failures(cib: Cib) -> set[tuple[str | None, ...]]:
 
 
 def _is_of_failures(name: str) -> bool:
-    """Whether an attribute's name is about failures, as `fail-count-web#start_0` is. Those that begin with # are the cluster's own, and
-    options of nodes."""
+    """Return whether this is the name of a failure attribute, such as `fail-count-web#start_0`.
+
+    A leading # does not count: such names are the cluster's own attributes and node options.
+    """
     return name.startswith(("fail-count-", "last-failure-")) or "#" in name[1:]
 
 
@@ -351,7 +397,9 @@ def _states(cib: Cib) -> dict[str, Element]:
 
 
 def _keeps_what_was_found(before: Element, after: Element) -> bool:
-    """But for histories that are gone as a whole, and for attributes."""
+    """Return whether nothing was added to or altered in a `node_state`, apart from node attributes. Whole resource
+    histories may be deleted.
+    """
     if dict(attributes_of(before)) != dict(attributes_of(after)):
         return False
     known = {_text(each) for each in before.iterfind("lrm/lrm_resources/lrm_resource")}
@@ -361,7 +409,9 @@ def _keeps_what_was_found(before: Element, after: Element) -> bool:
 
 
 def _frame(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
-    """All that stands in it beside histories and attributes. Sets of attributes that have only an id say nothing."""
+    """Return the elements of a `node_state` other than resource histories and attributes. Attribute sets that have only
+    an id are ignored.
+    """
     return {
         (str(each.tag), frozenset(attributes_of(each)))
         for each in state.iter(etree.Element)
@@ -371,7 +421,7 @@ def _frame(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
 
 
 def _changed_attributes(before: Element, after: Element) -> Iterator[str]:
-    """Their names, without failures that are only deleted."""
+    """Yield the names of the changed node attributes, except failure attributes that were only deleted."""
     former, present = _pairs(before), _pairs(after)
     for pair in sorted(present ^ former, key=sorted):
         name = dict(pair).get("name", "")
@@ -384,7 +434,10 @@ def _pairs(state: Element) -> set[frozenset[tuple[str, str]]]:
 
 
 def _unnamed(cib: Cib, rules: list[acl.AclRule], changed: list[tuple[Element, str]]) -> Sentence | None:
-    """Where a permission would allow any other attribute as well, it was given for failures."""
+    """Refuse the changed attributes if the user's permissions would also allow an arbitrary attribute on those nodes.
+
+    Such a permission was given for cleaning up failures. It is detected by adding a probe attribute to `cib`.
+    """
     strangers = []
     for state in {state: None for state, _ in changed}:
         holders = state.findall("transient_attributes/instance_attributes")

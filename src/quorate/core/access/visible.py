@@ -1,4 +1,6 @@
-"""What is left of a status for a user whom access lists restrict: nothing that names what he may not see."""
+"""Filters the cluster status for a user whom ACLs restrict, so that it names no node or resource that the user may not
+see.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,11 @@ RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
 def reduced(
     whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *, with_document: bool
 ) -> protocol.StatusReply:
-    """The status as a restricted user may see it. `seen` is what the user may read; `resources` are all there are. A sentence that names
-    something else is left out."""
+    """Return the status as a restricted user may see it.
+
+    `visible_cib` is the part of the CIB that the user may read, and `resources` has the ids of all resources. A message
+    that names a hidden node or resource is left out.
+    """
     names = _nodes_of(seen)
     hidden = hidden_names(whole, seen, resources)
     banners = [pair for pair in zip(whole.banners, whole.sentences, strict=True) if not names_any(pair[0], hidden)]
@@ -34,7 +39,7 @@ def reduced(
         banners=tuple(text for text, _ in banners),
         sentences=tuple(said for _, said in banners),
         waiting=tuple(each for each in whole.waiting if not names_any(f"{each.text} {each.command}", hidden)),
-        arbiters=(),  # nor may they ask for these
+        arbiters=(),  # The user may not query these directly either.
         questions=(),
         slow=tuple((name, said) for name, said in whole.slow if not names_any(in_words(said), hidden)),
         losses=tuple(loss for loss in whole.losses if loss.node in names),
@@ -45,7 +50,7 @@ def reduced(
 
 
 def hidden_names(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str]) -> frozenset[str]:
-    """The names of the nodes and resources that are not in `seen`."""
+    """Return the names of the nodes and resources that are not in `visible_cib`."""
     return frozenset(node.name for node in whole.nodes) - _nodes_of(seen) | resources - resources_of(seen)
 
 
@@ -55,7 +60,11 @@ def _nodes_of(cib: Cib) -> frozenset[str]:
 
 
 def _told(fence: protocol.FenceRecord, hidden: Collection[str]) -> protocol.FenceRecord:
-    """The cause may be a failed resource, the device is one, and other nodes took part, one of which made the id."""
+    """Blank the id of a fencing record, and each field that names something hidden.
+
+    The cause may name a failed resource, the device is a resource, and other nodes took part, one of which generated
+    the id.
+    """
     texts = {name: getattr(fence, name) for name in ("origin", "executor", "device", "reason", "cause")}
     return msgspec.structs.replace(
         fence, id="", **{name: "" for name, text in texts.items() if names_any(text, hidden)}
@@ -63,7 +72,7 @@ def _told(fence: protocol.FenceRecord, hidden: Collection[str]) -> protocol.Fenc
 
 
 def _without(usage: NodeUsage, hidden: Collection[str]) -> NodeUsage:
-    """What hidden services need counts as that of others."""
+    """Return the usage with the memory of hidden services counted under `others_mib`."""
     own = sum(each.memory_mib for each in usage.services if each.name in hidden)
     services = tuple(each for each in usage.services if each.name not in hidden)
     return msgspec.structs.replace(usage, others_mib=usage.others_mib + own, services=services)
@@ -75,4 +84,5 @@ def resources_of(cib: Cib) -> frozenset[str]:
 
 
 def names_any(text: str, names: Iterable[str]) -> bool:
+    """Return whether the text contains one of the names as a whole word."""
     return any(name in text and re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text) for name in names)

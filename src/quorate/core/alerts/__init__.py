@@ -1,4 +1,4 @@
-"""Alerts: which events are told, to whom, in which order, and what is kept so that none is lost."""
+"""Alerts: which events are sent to which recipients, in which order, and what is stored so that none is lost."""
 
 from .machine import Alerts
 

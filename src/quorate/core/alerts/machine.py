@@ -1,16 +1,20 @@
-"""Alerts on one node: what is news here, once each, and its way to the recipients.
+"""The alerts of one node: detect the events that are new, and queue each of them once for its recipients.
 
-Which node tells what is as with Pacemaker: every node tells of nodes that come and go and of fencing, the executing node
-of an operation's result, one node (where it was set) of an attribute. What is about the cluster as a whole is told by the
-DC of each partition; what a node sees (links, its own configuration) by that node.
+The work is divided among the nodes as in Pacemaker. Every node sends alerts for membership changes and for fencing. The
+executing node sends the alert for an operation's result, and the node on which an attribute was set sends the alert for
+it. The DC of each partition sends alerts about the cluster as a whole. Each node sends alerts about what it observes
+itself (links, its own configuration).
 
-No event is lost by a restart of the manager, and none is told again for being old: what may be derived again (members,
-links, quorum, fencing) is told when it differs from what was last told, which is kept; an operation's result is kept
-before it is given to the log. The driver writes records in the order of the effects: before anything that follows.
-What was kept in an earlier boot of the machine is still told, within its `quorate-max-age`, but says nothing of how
-things stand now.
+A restart of the manager neither loses an event nor repeats an old one. Anything that can be derived again (members,
+links, quorum, fencing) is a "subject", such as `node:NAME`. The last reported state of each subject is stored, and an
+alert is sent only when the state differs from it. An operation's result is stored before it is submitted to the
+replicated log. The driver writes records in the order of the effects, so each is written before anything that follows
+it. Alerts that were queued in an earlier boot of the machine are still sent within their `quorate-max-age`, but say
+nothing about the current state.
 
-Bounds: `TOLD_MAX` subjects, the queue's own; nothing is kept while no alert is configured.
+A "lane" is the queue of one recipient of one alert, identified by (alert id, recipient id).
+
+Bounds: `SUBJECTS_MAX` subjects, and the bounds of the queue. Nothing is stored while no alert is configured.
 """
 
 from __future__ import annotations
@@ -43,14 +47,17 @@ from .queue import Queue
 TOLD_MAX = 5_000
 SEEN_MAX = 500
 TEXT_CHARACTERS_MAX = 2_000
-RECORDS_MAX = 2_000  # on disk before they are written anew as one
+RECORDS_MAX = 2_000  # records on disk before they are compacted into one
 _OF_THE_DC = ("takeover:", "owed:", "arbiter:", "waiting:")
 _OF_A_BOOT = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
 
 
 class Alerts(ManagerPart):
-    """Finds the news on one node, and sends them to the recipients. Besides its events, the manager shows it each `result` of an operation
-    and each `report`. The effects of `result` must stand before what gives the result to the log."""
+    """The manager part that detects new events on one node and sends alerts for them.
+
+    Besides routing events to it, the manager calls `on_result` for each operation result and `on_report` for each
+    report. The effects of `on_result` must come before the effect that submits the result to the log.
+    """
 
     EVENTS = (ev.Started, ev.Situation, ev.Applied, ev.AlertExited, group.ViewChanged)
     TIMERS = ("alerts-",)
@@ -61,28 +68,29 @@ class Alerts(ManagerPart):
         self._nodes = {node_id: name for name, node_id in nodes}
         self._queue = Queue(self._dropped, self._keep)
         self._questions = Questions(self._put_question, self._keep)
-        self._told: OrderedDict[str, str] = OrderedDict()
+        self._told: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
         self._told_at: dict[str, int] = {}
         self._seen: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
         self._planned = Planned(node)
         self._view: group.View | None = None
-        self._attributes: dict[tuple[str, str], str] = {}  # as last seen, while somebody wants to be told
+        # last seen values, tracked while an alert selects them
+        self._attributes: dict[tuple[str, str], str] = {}
         self._sequence = 0
         self._records = 0
         self._boot_id = ""
-        self._last_wall = 0  # of the newest record that was kept by a former manager of this boot
+        self._last_wall = 0  # of the newest record that an earlier manager stored in this boot
         self._is_first_sync = True
         self._situation: ev.Situation | None = None
         self._alerts: tuple[model.Alert, ...] = ()
         self._read_at: tuple[int, int] = (-1, -1)
         self._cib_read: Cib | None = None
-        self._has_begun = False  # something is kept on disk
+        self._has_begun = False  # whether any record is stored on disk
         self._now = self._wall = 0
         self._zone = UTC
         self._effects: list[fx.Effect] = []
 
     def _start(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        """What a former manager, or an earlier boot, has left in the queue goes on."""
+        """Resume with the queue that an earlier manager, or an earlier boot, left behind."""
         self._zone = event.zone
         self._begin(now, event.wall, state)
         self._boot_id = event.boot_id
@@ -117,7 +125,7 @@ class Alerts(ManagerPart):
         return self._end()
 
     def result(self, result: entries.ActionResult, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
-        """An operation that this node has run is over; its result is about to be given to the log."""
+        """Handle the result of an operation that this node ran, just before the result is submitted to the log."""
         if result.executor != self._node:
             return []
         self._begin(now, wall, state)
@@ -125,17 +133,18 @@ class Alerts(ManagerPart):
         return self._end()
 
     def know(self, nodes: Sequence[tuple[str, int]]) -> None:
-        """Name and id of every node, when they have become others."""
+        """Replace the names and ids of all nodes, after they have changed."""
         self._nodes = {node_id: name for name, node_id in nodes}
 
     def _view_changed(self, view: group.View, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
-        """Which nodes are up."""
+        """Send alerts for the nodes that have joined or left the membership."""
         self._begin(now, wall, state)
         self._view = view
         self._nodes_of(view, state)
         return self._end()
 
     def _not_back(self, state: ReplicatedState) -> None:
+        """Send the alerts for links and nodes that did not come back in time after an engine reload."""
         for report in self._planned.still_down(self._now):
             self._reported(report, REPORTS[report.code])
         if self._view is not None:
@@ -146,7 +155,7 @@ class Alerts(ManagerPart):
             subject = f"node:{name}"
             told = self._told.get(subject)
             if name == self._node:
-                continue  # as with Pacemaker: a node tells of the others
+                continue  # as in Pacemaker, a node reports only on the other nodes
             is_here = node_id in view.nodes
             if is_here:
                 self._planned.is_back(name)
@@ -163,7 +172,7 @@ class Alerts(ManagerPart):
     def report(
         self, report: fx.Report, situation: ev.Situation, now: int, wall: int, state: ReplicatedState
     ) -> list[fx.Effect]:
-        """What the manager reports, if it is told to people."""
+        """Send an alert for a report of the manager, if `REPORTS` has a rule for it."""
         row = REPORTS.get(report.code)
         if row is None or (row.dc_only and situation.dc != self._node):
             return []
@@ -177,7 +186,7 @@ class Alerts(ManagerPart):
     def raised(
         self, request: protocol.AlertRaised, now: int, wall: int, state: ReplicatedState
     ) -> tuple[int, list[fx.Effect]]:
-        """An event that a program or a person tells: to how many recipients it goes, and the effects."""
+        """Queue an alert that a program or a user has raised. Return the number of recipients, and the effects."""
         self._begin(now, wall, state)
         lanes = self._lanes(request.kind)
         desc = request.text[:TEXT_CHARACTERS_MAX]
@@ -189,6 +198,7 @@ class Alerts(ManagerPart):
         return len(self._queue)
 
     def _begin(self, now: int, wall: int, state: ReplicatedState) -> None:
+        """Note the current time, and read the configured alerts again if they may have changed."""
         self._now, self._wall = now, wall
         at = (state.cib.configuration_changes, wall)
         if at != self._read_at or self._cib_read is not state.cib:
@@ -196,9 +206,9 @@ class Alerts(ManagerPart):
             self._alerts = model.read_alerts(state.cib, LocalTime(wall, self._zone))
 
     def _end(self) -> list[fx.Effect]:
-        is_first = (
-            bool(self._alerts) and not self._has_begun
-        )  # the next manager must know what is no news, though nobody was told of it
+        """Compact the journal if needed, start the alert agents that can run, and return the collected effects."""
+        # Store the state even if no alert was sent for it, so that the next manager knows what is not new.
+        is_first = bool(self._alerts) and not self._has_begun
         if is_first or self._records > RECORDS_MAX + 2 * len(self._queue):
             self._compact()
         self._effects += self._queue.turn(self._alerts, self._now, self._wall)
@@ -214,6 +224,7 @@ class Alerts(ManagerPart):
         self._effects.append(fx.KeepAlert(record=record))
 
     def _compact(self) -> None:
+        """Replace the journal on disk with one record that holds the whole state."""
         self._has_begun = True
         whole = model.Whole(
             boot_id=self._boot_id,
@@ -227,6 +238,9 @@ class Alerts(ManagerPart):
         self._effects.append(fx.KeepAlert(record=whole, replaces=True))
 
     def _recall(self, records: Sequence[model.Record], boot_id: str) -> None:
+        """Restore the state from the journal. If it is from an earlier boot, drop the per-boot subjects and the open
+        questions.
+        """
         kept_boot = ""
         for record in records:
             match record:
@@ -260,7 +274,7 @@ class Alerts(ManagerPart):
                 self._questions.end(question, ())
 
     def _tell(self, subject: str, state: str) -> None:
-        """Remember what was told of a subject; empty: there is nothing to tell of it any more."""
+        """Record the last reported state of a subject. An empty `state` removes the subject."""
         if self._told.get(subject, "") == state:
             return
         self._told.pop(subject, None)
@@ -286,6 +300,9 @@ class Alerts(ManagerPart):
         return self._event("alerts", {"node": self._node, "task": "dropped", "desc": desc})
 
     def _lanes(self, kind: str, attribute: str = "", *, but_who_is_asked: bool = False) -> list[tuple[str, str]]:
+        """Return the lanes that receive this kind of alert. With `skip_asked`, leave out the recipients who get a
+        question instead.
+        """
         return [
             (alert.id, recipient.id)
             for alert in self._alerts
@@ -304,7 +321,9 @@ class Alerts(ManagerPart):
         report: fx.Report | None = None,
         fields: Mapping[str, str] | None = None,
     ) -> None:
-        """Queue an alert for its recipients. `fields` has what Pacemaker's contract has no variable for (QUORATE_alert_*)."""
+        """Queue an alert for its recipients. `fields` holds the values for which Pacemaker's alert agent interface has
+        no variable (QUORATE_alert_*).
+        """
         lanes = self._lanes(kind) if lanes is None else lanes
         if not lanes:
             return
@@ -362,6 +381,7 @@ class Alerts(ManagerPart):
         self._owed(result.target, result.reason)
 
     def _owed(self, target: str, reason: str) -> None:
+        """Send an alert, once, that `target` still has to be fenced."""
         if self._told.get(f"owed:{target}") == "owed":
             return
         self._tell(f"owed:{target}", "owed")
@@ -369,8 +389,11 @@ class Alerts(ManagerPart):
         self._news("fencing-owed", {"node": target, "task": "owed", "desc": desc})
 
     def _old_fences(self, state: ReplicatedState) -> None:
-        """Go through the past fencings at the first sight of the state. What was fenced while a manager of this boot was away is news, the
-        rest is history."""
+        """Go through the fencing history after the first synchronization.
+
+        Fencing that happened in this boot while no manager was running is reported. Older entries are only marked as
+        reported.
+        """
         for fence in state.fences.values():
             result = fence.result
             if result is None or result.void or f"fence:{result.id}" in self._told:
@@ -387,8 +410,11 @@ class Alerts(ManagerPart):
             self._attribute_set(update.node, update.name, update.set_type, mine, state)
 
     def _stand_in_for(self, node: str, disabled: Sequence[str]) -> None:
-        """Raise the alerts about a node's disabled parts if it cannot: it is a remote node, or its alerts are disabled. The first of the
-        other nodes does."""
+        """Raise the alerts about a node's disabled parts if that node cannot, because it is a remote node or its alerts
+        are disabled.
+
+        The first of the other online nodes does this.
+        """
         online = self._situation.online if self._situation is not None else ()
         if next((name for name in online if name != node), None) == self._node and (
             "alerts" in disabled or node not in online
@@ -401,7 +427,7 @@ class Alerts(ManagerPart):
                 )
 
     def _failed(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:
-        """A failure has raised the fail count, which is an attribute."""
+        """Send attribute alerts for the fail count and the last failure time, which a failed operation updates."""
         if status.has_failed(result.rc, result.status, result.key):
             for name in ("last-failure", "fail-count"):
                 attribute = f"{name}-{result.resource}#{result.operation}_{result.interval_ms}"
@@ -456,7 +482,7 @@ class Alerts(ManagerPart):
         state = "gained" if situation.rights.quorate else "lost"
         told = self._told.get("quorum")
         if told == state or (told is None and state == "lost"):
-            return  # a partition that never had it is a cluster that starts
+            return  # a partition that never had quorum is a cluster that is starting
         self._tell("quorum", state)
         if told is None or situation.dc != self._node:
             return
@@ -465,13 +491,14 @@ class Alerts(ManagerPart):
         self._news("quorum", {"node": self._node, "task": state, "desc": desc})
 
     def _leave_to_the_dc(self) -> None:
-        """Another node tells what is about the cluster."""
+        """Forget the cluster-wide subjects and the open questions, because another node is the DC and reports them."""
         for subject in [each for each in self._told if each.startswith(_OF_THE_DC)]:
             self._tell(subject, "")
         for question in self._questions.open_ids():
             self._questions.end(question, ())
 
     def _reported(self, report: fx.Report, row: AlertRule) -> None:
+        """Send the alert for a report, unless the rule suppresses it as a repetition."""
         fields = report.fields
         subject = row.subject_of(fields)
         told = self._told.get(subject, "") if subject else ""
@@ -494,6 +521,7 @@ class Alerts(ManagerPart):
             self._news(row.kind, values, report=report)
 
     def _takeover(self, report: fx.Report, row: AlertRule, values: dict[str, str]) -> None:
+        """Send the alert about a postponed failover, and open or close the question to the operators."""
         fields = report.fields
         until = fields.get("until", "")
         question = model.TakeoverQuestion(
@@ -511,7 +539,9 @@ class Alerts(ManagerPart):
             self._news("takeover", values, report=report, lanes=[*lanes, *asked])
 
     def _word(self, word: entries.TakeoverWord, state: ReplicatedState) -> None:
-        """A person has spoken: who was asked is told, and nobody else is asked."""
+        """Handle an operator's decision on a postponed failover: notify the recipients who were asked, and ask no
+        others.
+        """
         situation, presence = self._situation, state.presence(word.node)
         if situation is None or situation.dc != self._node or presence is not Presence.LOST:
             return

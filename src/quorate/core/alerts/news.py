@@ -1,7 +1,10 @@
-"""What is told of an operation, a fencing, an attribute, a report: the values of its event.
+"""The content of alerts for operations, fencing and reports of the manager.
 
-Decided here: the words that an alert agent sees, as Pacemaker says them (`CRM_alert_*` by plain name), and which reports
-of the manager become events of this project's own kinds (`REPORTS`). Whether something is news is decided in `machine`.
+This module defines the values that an alert agent sees, worded as in Pacemaker (`CRM_alert_*`, without the prefix), and
+which reports become alerts of quorate's own kinds (`REPORTS`). It also suppresses alerts for the short outage of an
+engine reload (`PlannedOutages`). `machine` decides whether an event is new. A "subject" is something whose last
+reported state is remembered, such as a link or a resource on a node.
+
 Source: calls of alert agents recorded on a Pacemaker 2.1.5 cluster; Pacemaker Administration, "Alert Agents".
 """
 
@@ -73,7 +76,9 @@ def resource_values(result: entries.ActionResult) -> dict[str, str]:
 
 
 def is_told(result: entries.ActionResult) -> bool:
-    """Whether a result is an event at all: not what was never run, nor a probe that found what was expected."""
+    """Return whether a result causes an alert. An operation that never ran does not, nor does a probe with the expected
+    result.
+    """
     if result.rc == RC_REFUSED and result.status != CANCELLED:
         return False
     return not (_is_probe(result) and result.rc == transition_target(result.key))
@@ -84,12 +89,14 @@ def _is_probe(result: entries.ActionResult) -> bool:
 
 
 def standing(result: entries.ActionResult) -> tuple[str, str] | None:
-    """(subject, state) of what a result says about how things stand, for those that may say again what is known: a
-    recurring monitor of one that runs, a probe. None for an event in its own right."""
+    """Return (subject, state) for a result that may only repeat a known state: that of a recurring monitor or a probe.
+
+    Return None for a result that is an event in its own right.
+    """
     if result.status == CANCELLED:
         return None
     state = f"{result.status}:{result.rc}"
-    if result.rc in _DEGRADED:  # it lacks something else than before; when that will be over is no news
+    if result.rc in _DEGRADED:  # another reason for being degraded is new; another expected end time is not
         state += f":{_TIME.sub('', result.reason)}"
     if result.operation == "monitor" and result.interval_ms:
         return f"rsc:{result.resource}:{result.node}:{result.interval_ms}", state
@@ -99,7 +106,9 @@ def standing(result: entries.ActionResult) -> tuple[str, str] | None:
 
 
 def is_now(result: entries.ActionResult) -> str | None:
-    """What a probe would find after this operation has succeeded."""
+    """Return the state that a probe would find after this operation, or None if the operation failed or does not
+    determine it.
+    """
     if result.status != COMPLETE or result.rc != 0:
         return None
     return {"start": "0:0", "demote": "0:0", "promote": "0:8", "stop": "0:7"}.get(result.operation)
@@ -118,18 +127,16 @@ def fencing_values(result: entries.FenceResult, request: entries.FenceRequest | 
 
 
 class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
-    """How a report is told. `subject`: a pattern of its fields; the same state of a subject is told once, and `clears`
-    is told only when there is something to clear. `again_s`: a subject without an end is told again after so long.
-    `dc_only`: it is about the cluster, so its DC tells it; otherwise about what this node sees. `node`: the field that
-    names the node."""
+    """The rule by which a report of the manager becomes an alert."""
 
     kind: str
     task: str
-    subject: str = ""
-    clears: bool = False
-    again_s: int = 0
+    subject: str = ""  # format string over the report's fields; each state of a subject is reported once
+    clears: bool = False  # the report clears the subject, and is sent only if there is something to clear
+    again_s: int = 0  # a subject that is never cleared is reported again after this many seconds
+    # it concerns the cluster, so only the DC sends it; otherwise it concerns what this node sees
     dc_only: bool = False
-    node: str = ""
+    node: str = ""  # the report field that names the node
 
     def subject_of(self, fields: Mapping[str, str]) -> str:
         return self.subject.format_map(_Fields(fields)) if self.subject else ""
@@ -177,7 +184,7 @@ REPORTS: dict[str, AlertRule] = {
         kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR
     ),
 }
-# what the wire tells that ends in split brain when nobody looks; the rest of its diagnoses is in the log only
+# Network diagnoses that lead to split brain if they go unnoticed. The other diagnoses are only logged.
 _WIRE = (
     "wrong-key",
     "foreign-cluster",
@@ -202,23 +209,27 @@ REPORTS |= {
 }
 
 
-# Losses that are no news: `quorate reload` replaces the engine of a node, and the node and its links are back within a moment.
-# Decided here: of which losses nobody is told, and for how long. What is not back by then is told of as lost.
+# `quorate reload` replaces the engine of a node, and the node and its links are back within a moment. No alert is sent
+# for such an outage, unless the node or link is not back in time.
 
 TIMER = "alerts-planned"
-BACK_NS = 5 * SECOND  # so long the others wait for an engine that has ended
+BACK_NS = 5 * SECOND  # how long the other nodes wait for an engine that has exited
 
 
 class Planned:
+    """The nodes and links that are down because an engine is being replaced, and whose alerts are held back."""
+
     def __init__(self, node: str) -> None:
         self._node = node
-        self._until: dict[str, int] = {}  # ns, by node that is away
-        self._links: dict[
-            tuple[str, str], tuple[int, fx.Report]
-        ] = {}  # that are down: until when nobody is told, and what then
+        self._until: dict[str, int] = {}  # deadline in ns, by absent node
+        # By (peer, link) that is down: the deadline in ns, and the report to send after it.
+        self._links: dict[tuple[str, str], tuple[int, fx.Report]] = {}
 
     def awaits(self, name: str, state: ReplicatedState, now: int) -> bool:
-        """Whether this node, which is not in the view, is expected back. Who is replaced itself misses all others for a moment."""
+        """Return whether a node that is not in the membership is expected back, and start its wait if necessary.
+
+        A node whose own engine is being replaced loses all other nodes for a moment.
+        """
         if name not in self._until and (is_replaced(state.cib, name) or is_replaced(state.cib, self._node)):
             self._until[name] = now + BACK_NS
         return now < self._until.get(name, 0)
@@ -227,14 +238,14 @@ class Planned:
         self._until.pop(name, None)
 
     def timers(self, now: int) -> list[fx.Effect]:
-        """The timer for the next look, if something still waits."""
+        """Return the timer for the next deadline, if there is one."""
         waiting = [
             until for until in (*self._until.values(), *(until for until, _ in self._links.values())) if now < until
         ]
         return [fx.SetTimer(name=TIMER, at=min(waiting))] if waiting else []
 
     def holds_back(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:
-        """Whether it says that a link is down because the engine at one end is replaced."""
+        """Hold back a link-down report if the engine at either end is being replaced. Return whether it was held back."""
         peer = report.fields.get("peer", "")
         link = peer, report.fields.get("link", "")
         if report.code == "link-up":
@@ -248,6 +259,6 @@ class Planned:
         return True
 
     def still_down(self, now: int) -> list[fx.Report]:
-        """Links that have had their time, once each."""
+        """Remove and return the held-back reports of the links that are still down after their deadline."""
         over = [link for link, (until, _) in self._links.items() if now >= until]
         return [self._links.pop(link)[1] for link in over]

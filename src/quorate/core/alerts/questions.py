@@ -1,8 +1,11 @@
-"""Questions to persons: who is asked, and who is asked next.
+"""Escalation of questions to operators, who are asked whether a postponed failover should go ahead.
 
-Decided here: a question goes to the first recipient of each alert that asks (`quorate-ask`); when nobody has answered
-within that recipient's `quorate-escalate-after`, to the next, and after the last to the first again, until the question
-is over. Not decided here: what an answer does (it becomes an entry of the log) and whether it is genuine (the driver).
+A question goes to the first recipient of each alert that has `quorate-ask`. If there is no answer within that
+recipient's `quorate-escalate-after`, it goes to the next recipient, and after the last one to the first again, until
+the question is closed. This module does not decide what an answer does (it becomes an entry of the replicated log) or
+whether it is authentic (the driver checks that).
+
+A "lane" is the queue of one recipient of one alert, identified by (alert id, recipient id).
 """
 
 from __future__ import annotations
@@ -18,19 +21,21 @@ from quorate.model.ids import MILLISECOND, SECOND
 TIMER = "alerts-ask"
 QUESTIONS_MAX = 100
 
-Tell = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, how many were asked before
+Tell = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, number asked before
 
 
 class AskedQuestion(msgspec.Struct):
+    """An open question, and how far it has been escalated through the recipients of one alert."""
+
     question: model.TakeoverQuestion
     alert: str
-    number: int  # of recipients asked so far, less one; counts on through the rounds
-    wall: int  # when the last was asked
-    next_at: int
+    number: int  # recipients asked so far, minus one; keeps counting across rounds
+    wall: int  # wall-clock second at which the last recipient was asked
+    next_at: int  # when the next recipient is asked, in ns
 
 
 class Questions:
-    """`tell` puts the question into a lane, `keep` takes the record."""
+    """The open questions. `send` puts a question into a lane, and `store` writes a record to disk."""
 
     def __init__(self, tell: Tell, keep: Callable[[model.Record], None]) -> None:
         self._tell = tell
@@ -52,7 +57,7 @@ class Questions:
             self._open[key] = AskedQuestion(record.question, record.alert, record.number, record.wall, 0)
 
     def resume(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        """Go on after a restart with what was left of each wait."""
+        """Continue after a restart with the remaining time of each wait."""
         for each in self._open.values():
             recipients = _persons(alerts, each.alert)
             if recipients:
@@ -64,7 +69,7 @@ class Questions:
     def ask(
         self, question: model.TakeoverQuestion, alerts: Sequence[model.Alert], now: int, wall: int
     ) -> list[fx.Effect]:
-        """Put it to the first person of each alert that asks."""
+        """Send the question to the first recipient of each alert that has `quorate-ask`."""
         for alert in alerts:
             key = (question.id, alert.id)
             if key in self._open or len(self._open) >= QUESTIONS_MAX or not _persons(alerts, alert.id):
@@ -80,7 +85,7 @@ class Questions:
         return self._timer()
 
     def end(self, question_id: str, alerts: Sequence[model.Alert]) -> list[tuple[str, str]]:
-        """The question is over: the lanes of those who were asked."""
+        """Close a question, and return the lanes of the recipients who were asked."""
         lanes: list[tuple[str, str]] = []
         for key, each in list(self._open.items()):
             if key[0] == question_id:
@@ -93,13 +98,13 @@ class Questions:
         return tuple(dict.fromkeys(question for question, _ in self._open))
 
     def targets(self) -> tuple[tuple[str, str], ...]:
-        """(question id, target) of each that is open."""
+        """Return (question id, target node) for each open question."""
         return tuple(dict.fromkeys((key[0], each.question.target) for key, each in self._open.items()))
 
     def _next(self, each: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
         persons = _persons(alerts, each.alert)
         if not persons:
-            each.next_at = now + 60 * SECOND  # nobody is on duty at this hour: look again
+            each.next_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
             return
         each.number += 1
         person = persons[each.number % len(persons)]
@@ -114,7 +119,7 @@ class Questions:
 
 
 def _persons(alerts: Sequence[model.Alert], alert_id: str) -> tuple[model.Recipient, ...]:
-    """Who may be asked through this alert now."""
+    """Return the recipients who can be asked through this alert now."""
     found = next((each for each in alerts if each.id == alert_id), None)
     if found is None or not found.asks or not found.wants("takeover"):
         return ()

@@ -1,14 +1,15 @@
-"""The queue of alerts: one lane for each recipient of each alert.
+"""The queue of alerts, with one "lane" for each recipient of each alert.
 
-Decided here: the order (within a lane events are told one after the other, as they happened, but that a question to a
-person comes before what else waits; lanes go side by side, `RUNNING_MAX` agents at once), what becomes of an agent's
-failure, and what is left out when a lane is full.
+Within a lane, events are sent one at a time in the order in which they happened, except that a question to an operator
+goes ahead of the other waiting events. Lanes run in parallel, with at most `RUNNING_MAX` agents at once.
 
-An agent that ends with code 75 (EX_TEMPFAIL of sysexits.h) is called again, after 1 s, then twice as long, up to a
-minute; the lane waits meanwhile. Any other end, and the timeout, is the end of that call, as with Pacemaker: an
-agent that hangs may have told it already, and would be called for it again and again. Bounds: `LANE_MAX` events wait in a
-lane, of which the oldest are left out first, questions last; an event older than the recipient's `quorate-max-age` is not
-told. How many were left out is told by an event of kind "alerts" as soon as the lane moves again.
+An agent that exits with code 75 (EX_TEMPFAIL in sysexits.h) is called again after 1 s. The delay doubles each time, up
+to a minute, and the lane waits meanwhile. As in Pacemaker, any other exit code or a timeout ends the call: an agent
+that hangs may have delivered the alert already, and retries would deliver it again and again.
+
+Bounds: at most `LANE_MAX` events wait in a lane. Beyond that, the oldest are dropped first and questions last. An event
+older than the recipient's `quorate-max-age` is dropped too. As soon as the lane moves again, an event of kind "alerts"
+reports how many were dropped.
 """
 
 from __future__ import annotations
@@ -32,10 +33,12 @@ TIMER = "alerts-queue"
 
 
 class Lane(msgspec.Struct):
+    """The events that wait for one recipient of one alert."""
+
     alert: str
     recipient: str
-    waiting: deque[int] = msgspec.field(default_factory=deque)  # sequences; the first may be running
-    running: str = ""
+    waiting: deque[int] = msgspec.field(default_factory=deque)  # sequence numbers; the first may be running
+    running: str = ""  # key of the running agent call, or ""
     not_before: int = 0
     failures: int = 0
     dropped: int = 0
@@ -46,7 +49,10 @@ class Lane(msgspec.Struct):
 
 
 class Queue:
-    """`make` gives an event about alerts themselves; `keep` takes the records for the disk."""
+    """The lanes of all recipients.
+
+    `make_dropped_event` builds the event that reports a number of dropped alerts. `store` writes a record to disk.
+    """
 
     def __init__(self, make: Callable[[int], model.AlertEvent], keep: Callable[[model.Record], None]) -> None:
         self._make = make
@@ -59,7 +65,7 @@ class Queue:
         return sum(len(lane.waiting) for lane in self._lanes.values())
 
     def records(self) -> tuple[model.Queued, ...]:
-        """What has not been told yet, in the order in which it happened."""
+        """Return the events that have not been sent yet, in the order in which they happened."""
         lanes: dict[int, list[tuple[str, str]]] = {}
         for lane in self._lanes.values():
             for sequence in lane.waiting:
@@ -69,7 +75,9 @@ class Queue:
         )
 
     def put(self, event: model.AlertEvent, lanes: Sequence[tuple[str, str]], *, keep: bool = True) -> None:
-        """Last in each of the lanes; kept on disk unless it comes from there."""
+        """Add an event to each of the lanes. Store it on disk if `keep` is true, which it is not for an event read from
+        disk.
+        """
         if not lanes:
             return
         if keep:
@@ -89,14 +97,16 @@ class Queue:
                 self._leave_out(lane, self._least(lane))
 
     def forget(self, sequence: int, place: tuple[str, str]) -> None:
-        """A record on the disk says that it was told there."""
+        """Remove an event from a lane, because a record on disk says that it was already sent."""
         lane = self._lanes.get(place)
         if lane is not None and sequence in lane.waiting:
             lane.waiting.remove(sequence)
             self._tidy(lane, sequence)
 
     def _least(self, lane: Lane) -> int:
-        """Where the oldest event stands that is no question and is not being told; else the oldest question."""
+        """Return the index of the oldest event that is neither a question nor being sent, or else that of the oldest
+        question.
+        """
         events = (
             index
             for index, sequence in enumerate(lane.waiting)
@@ -121,7 +131,7 @@ class Queue:
             self._events.pop(sequence, None)
 
     def turn(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        """Begin what may begin."""
+        """Start an alert agent for each lane that is ready, and set the timer for the next retry."""
         effects: list[fx.Effect] = []
         later: list[int] = []
         for lane in list(self._lanes.values()):
@@ -141,7 +151,7 @@ class Queue:
         effects: list[fx.Effect] = []
         while lane.waiting:
             event = self._events[lane.waiting[0]]
-            if alert is None or recipient is None:  # it is not configured, or not enabled, any more
+            if alert is None or recipient is None:  # it is no longer configured or enabled
                 self._end(lane, lane.waiting.popleft())
             elif event.kind != "alerts" and (wall - event.wall) * 1000 > recipient.max_age_ms:
                 self._leave_out(lane, 0)
@@ -164,12 +174,13 @@ class Queue:
         event = self._events[lane.waiting[0]]
         lane.running = f"alert:{event.sequence}:{lane.alert}:{lane.recipient}"
         self._running[lane.running] = lane
-        self._lanes[lane.place] = self._lanes.pop(lane.place)  # behind those that wait for their turn
+        # move it behind the lanes that wait for their turn
+        self._lanes[lane.place] = self._lanes.pop(lane.place)
         effects.append(fx.RunAlert(key=lane.running, path=alert.path, alert=alert.id, recipient=recipient, event=event))
         return effects
 
     def exited(self, event: ev.AlertExited, now: int) -> list[fx.Effect]:
-        """An agent's end."""
+        """Finish the lane's current event, or schedule a retry if the agent asked for one."""
         lane = self._running.pop(event.key, None)
         if lane is None:
             return []

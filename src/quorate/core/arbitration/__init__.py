@@ -1,1 +1,3 @@
-"""Arbiters and the quorum disk: who is asked, what the answers are worth, and how long they count."""
+"""Arbiters (third parties that vote, veto or delay a failover) and the quorum disk: when they are asked, what their
+answers mean, and how long they are valid.
+"""

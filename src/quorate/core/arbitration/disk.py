@@ -1,19 +1,24 @@
-"""A node's part on a quorum disk: beats, the letter box, what is seen of the others, and the lease.
+"""A node's state machine for the quorum disk: disk heartbeats, the poison-pill mailbox, monitoring of peers, and the
+lease.
 
-Decided here: when this node's slot is written and all slots are read, what a letter in its box leads to, whether this node
-may count as content (see below), what is told of the peers. The lease is `disk_lease`'s, the bytes are `disk_format`'s;
-the reading and writing is the driver's.
+As in SBD, each node has a slot that only it writes, and a mailbox into which other nodes write a poison pill
+(`Letter`).
 
-Every `interval_ms` there is a beat: write the own slot, then, also if that failed, read all slots and the own letter box.
-One such operation is under way at a time, and the next one waits however long it takes; a question is answered in its time
-all the same. A step of the lease follows only upon a beat that found the own slot exactly as it had been written.
+This module decides when the node writes its slot and reads all slots, how it reacts to a poison pill, whether it counts
+as healthy, and what it logs about its peers. The lease is in `disk_lease` and the on-disk format in `disk_format`. The
+driver (the disk process) does the I/O.
 
-*Content* is what the watchdog asks for: the letter box was read within `watch_ms`, or this node stands in a view with
-most of the nodes' votes, so that nobody may write it a letter without its hearing of it. Where neither holds, the
-watchdog is not fed any more: then a letter that nobody reads is obeyed in time too.
+Every `interval_ms` there is a heartbeat: the node writes its slot and then, even if the write failed, reads all slots
+and its mailbox. Only one I/O operation is in flight at a time, and the next waits however long that takes. An arbiter
+request still gets its reply by its deadline. The lease advances only after a heartbeat that read the node's slot back
+exactly as it was written.
 
-A slot that somebody else writes, of this node or of another boot of it, stops the writing for good: two machines with one
-number must not take turns in one slot.
+The watchdog is fed only while the node is *healthy*. That means that the mailbox was read within `watch_ms`, or that
+the node is in a view (membership) with a majority of the nodes' votes, so that no node may send it a poison pill
+without its knowledge. If neither holds, feeding stops, so even a poison pill that is never read takes effect in time.
+
+If another writer uses this node's slot, whatever its boot id, this node stops writing for good: two machines with the
+same node id must not take turns in one slot.
 """
 
 from __future__ import annotations
@@ -33,77 +38,79 @@ from quorate.model.words import in_words
 BEAT_TIMER = "disk-beat"
 ASK_TIMER = "disk-ask"
 END_TIMER = "disk-end"
-STANDING_NS_MAX = 1_500 * MILLISECOND  # what the manager said of its view counts for so long
-_END_NS = 1_000 * MILLISECOND  # for the word that a letter is obeyed; the end does not wait longer for it
-_AGAIN_NS = 100 * MILLISECOND  # after a failure while somebody waits for an answer
-_GONE_BEATS = 6  # a peer whose slot stands still for so many of its beats does not live on the disk
+STANDING_NS_MAX = 1_500 * MILLISECOND  # How long the manager's status report stays valid.
+# Self-fencing waits at most this long for the poison pill's acknowledgement to be written.
+_END_NS = 1_000 * MILLISECOND
+_AGAIN_NS = 100 * MILLISECOND  # The retry delay after an I/O error while a client waits for a reply.
+_GONE_BEATS = 6  # A peer counts as silent when its slot is unchanged for this many heartbeat intervals.
 
 
 class Setup(msgspec.Struct, frozen=True, kw_only=True):
-    """`names` of the nodes by slot ("" for a free one). `watch_ms`: see Content. `death_ms` and `watchdog_ms` are told to the
-    others while the watchdog is armed (see `disk_timing`); `end_ms`: how long it may take to end itself."""
+    """The fixed parameters of a `DiskNode`."""
 
     arbiter: str
     header: Header
     slot: int
     boot: bytes
-    names: tuple[str, ...]
+    names: tuple[str, ...]  # The node name for each slot; "" for a free slot.
     interval_ms: int
-    timeout_ms: int
-    watch_ms: int
+    timeout_ms: int  # The deadline for replying to an arbiter request.
+    watch_ms: int  # The node is healthy for this long after reading its mailbox.
     drift_ppm: int
-    watchdog_ms: int = 0
+    watchdog_ms: int = 0  # Published in the slot while the watchdog is armed.
+    # Likewise: the longest time from a poison pill until this node is off (see `disk_timing`).
     death_ms: int = 0
-    end_ms: int = 0
+    end_ms: int = 0  # How long this node may take to self-fence.
 
 
 class Begun(msgspec.Struct, frozen=True, kw_only=True):
-    """The disk is open."""
+    """Event: the disk has been opened."""
 
 
 class DiskDone(msgspec.Struct, frozen=True, kw_only=True):
-    """An operation is over; `error` in words if it failed. Of a read: every slot in use, and the own letter box."""
+    """Event: a read or write has completed."""
 
     key: int
-    error: str = ""
-    slots: tuple[Record | Fault, ...] = ()
-    letter: Letter | Fault | None = None
+    error: str = ""  # The error message if it failed.
+    slots: tuple[Record | Fault, ...] = ()  # After a read: every slot in use.
+    letter: Letter | Fault | None = None  # After a read: the contents of this node's mailbox.
 
 
 class Questioned(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that a client has a question for the disk as an arbiter. `client` is the driver's own number for the one who waits."""
+    """Event: a client has sent a request to the disk in its role as an arbiter."""
 
-    client: int
+    client: int  # The driver's number for the waiting client.
     question: Question
 
 
 class Fired(msgspec.Struct, frozen=True, kw_only=True):
+    """Event: the timer that an `Alarm` set has expired."""
+
     name: str
 
 
 class ManagerWord(msgspec.Struct, frozen=True, kw_only=True):
-    """The manager's word, as of `at` (BOOTTIME ns): the nodes of its view, a bit for each slot, and whether they have most of
-    the nodes' votes. `at` 0: there is none. `armed`: the watchdog is. `wall_ms`: the wall clock, for people."""
+    """Event: the latest status report from the manager, the node's main cluster process."""
 
-    sees: int = 0
-    majority: bool = False
-    at: int = 0
-    armed: bool = False
-    wall_ms: int = 0
+    sees: int = 0  # The nodes in its view, one bit per slot.
+    majority: bool = False  # Those nodes have a majority of the nodes' votes.
+    at: int = 0  # The time of the report in BOOTTIME ns; 0 if there is no report.
+    armed: bool = False  # The watchdog is armed.
+    wall_ms: int = 0  # The wall clock, for display only.
 
     def is_majority(self, now: int) -> bool:
         return self.majority and now - self.at <= STANDING_NS_MAX
 
 
 class EndFailed(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that the attempt to end this node has failed. The watchdog will end it."""
+    """Event: the attempt to self-fence has failed. The watchdog will reset the node."""
 
 
 Event = Union[Begun, DiskDone, Questioned, Fired, ManagerWord, EndFailed]
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
-    """Write the own slot, one of its two copies; answered by `DiskDone(key)` when it is on the disk."""
+    """Effect: write one of the two copies of this node's slot. `DiskDone(key)` follows when it is on disk."""
 
     key: int
     record: Record
@@ -111,30 +118,34 @@ class Write(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Read(msgspec.Struct, frozen=True, kw_only=True):
-    """Read all slots and the own letter box; answered by `DiskDone(key)`."""
+    """Effect: read all slots and this node's mailbox. `DiskDone(key)` follows."""
 
     key: int
 
 
 class DiskReply(msgspec.Struct, frozen=True, kw_only=True):
+    """Effect: send the arbiter's answer to a client."""
+
     client: int
     answer: ArbiterAnswer
 
 
 class EndNode(msgspec.Struct, frozen=True, kw_only=True):
+    """Effect: self-fence. `how` is "off" or "reboot"."""
+
     how: str
     cause: Sentence
 
 
 class Alarm(msgspec.Struct, frozen=True, kw_only=True):
-    """`Fired(name)` at `at` (BOOTTIME ns); replaces one of the same name."""
+    """Effect: deliver `TimerFired(name)` at `at` (BOOTTIME ns). It replaces a timer of the same name."""
 
     name: str
     at: int
 
 
 class Say(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect that writes a line to the node's log, with severity, code and fields as everywhere."""
+    """Effect: write a message to the node's log, with the usual severity, code and fields."""
 
     severity: str
     code: str
@@ -145,20 +156,24 @@ Effect = Union[Write, Read, DiskReply, EndNode, Alarm, Say]
 
 
 class _Peer(msgspec.Struct):
-    """What was seen of another slot. `alive` None: nothing is known yet."""
+    """What this node has observed in another node's slot."""
 
     record: Record | None = None
     changed_at: int = 0
-    alive: bool | None = None
+    alive: bool | None = None  # None while it is not known yet.
     fault: Said = ""
 
 
 class DiskNode:
-    """`handle(event, now) -> effects`. At most one question is open: a newer one ends the one before as not answered."""
+    """The state machine: `handle(event, now)` returns the effects to execute.
+
+    At most one arbiter request is open. A newer request ends the previous one with the verdict `SILENT`.
+    """
 
     def __init__(self, setup: Setup) -> None:
         self._setup = setup
         self._names = list(setup.names)
+        # What the next heartbeat writes.
         self._me = Record(node_id=setup.header.nodes[setup.slot], boot=setup.boot)
         self._lease = Lease(
             slot=setup.slot,
@@ -171,9 +186,10 @@ class DiskNode:
         self._standing = ManagerWord()
         self._key = 0
         self._under_way: Write | Read | None = None
-        self._written: Record | None = None  # stands on the disk, unless the read says otherwise
+        # The record that was just written and has not been verified by a read yet.
+        self._written: Record | None = None
         self._good_copy = 0
-        self._known = False  # the own slot was read once, so that nothing promised there is forgotten
+        self._known = False  # The slot is read before it is written, so that no Paxos promise in it is lost.
         self._issued = 0
         self._beat_at = 0
         self._hurry = False
@@ -188,6 +204,7 @@ class DiskNode:
         self._ended = False
 
     def is_content(self, now: int) -> bool:
+        """Return whether the watchdog may be fed; see the module docstring."""
         if self._letter is not None:
             return False
         if self._read_at is not None and now - self._read_at <= self._setup.watch_ms * MILLISECOND:
@@ -196,7 +213,7 @@ class DiskNode:
 
     @property
     def trouble(self) -> Said:
-        """Why the disk is of no use now, in a sentence; empty if it is."""
+        """Why the disk is unusable now; empty if it is usable."""
         return self._halted or self._failing or self._box_fault
 
     def handle(self, event: Event, now: int) -> list[Effect]:
@@ -233,7 +250,7 @@ class DiskNode:
 
     def _beat(self, now: int) -> list[Effect]:
         if self._under_way is not None:
-            return []  # when it ends the next beat follows
+            return []  # The next heartbeat follows when it completes.
         if not self._known or self._halted:
             return self._read(now)
         self._beat_at = now
@@ -272,7 +289,7 @@ class DiskNode:
             return []
         self._under_way = None
         if event.error and isinstance(operation, Write):
-            return [*self._failed(event.error), *self._read(now)]  # there may be a letter
+            return [*self._failed(event.error), *self._read(now)]  # Read anyway: there may be a poison pill.
         if event.error:
             is_news = self._written is not None or not self._failing
             return [*self._failed(event.error if is_news else self._failing), *self._next(now)]
@@ -293,7 +310,7 @@ class DiskNode:
         return [*said, *self._next(now)]
 
     def _next(self, now: int) -> list[Effect]:
-        """The beat after this one: at once if a step asks for it, else in its time."""
+        """Start the next heartbeat at once if that was requested, otherwise set its timer."""
         if self._hurry and not self._halted:
             return self._beat(now)
         at = self._beat_at + self._setup.interval_ms * MILLISECOND
@@ -311,7 +328,9 @@ class DiskNode:
         return [self._say("error", "disk-fails", error=error)]
 
     def _learn_own(self, own: Record | Fault) -> list[Effect]:
-        """Nothing that this node has promised on the disk may be forgotten, so its slot is read before it is written."""
+        """Continue from the record that is already in this node's slot, so that nothing it promised on the disk is
+        lost.
+        """
         if isinstance(own, Fault):
             return self._failed(say("disk.own-slot", fault=own.what))
         self._known = True
@@ -322,7 +341,7 @@ class DiskNode:
         return self._works()
 
     def _verified(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
-        """The own slot as it was read, against what was written; then a step of the lease."""
+        """Compare this node's slot with what was written. If they match, advance the lease by one step."""
         written, own = self._written, slots[self._setup.slot]
         assert written is not None
         self._written = None
@@ -396,14 +415,16 @@ class DiskNode:
         return [DiskReply(client=client, answer=answer)]
 
     def _add_slots(self, slots: Sequence[Record | Fault]) -> None:
-        """Add the slots of nodes that came to the disk after this process; its settings may not know them."""
+        """Add the slots of nodes that were added to the disk after this process started. Its settings may not list
+        them.
+        """
         for slot in range(len(self._names), len(slots)):
             record = slots[slot]
             self._names.append(f"node {record.node_id}" if isinstance(record, Record) else f"slot {slot}")
             self._peers.append(_Peer())
 
     def _watch(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
-        """Which peers write their slots; told when it changes."""
+        """Track which peers are writing their slots, and log each change."""
         effects: list[Effect] = []
         for slot, found in enumerate(slots):
             name = self._names[slot]
@@ -431,7 +452,7 @@ class DiskNode:
         return _GONE_BEATS * max(record.interval_ms, self._setup.interval_ms) * MILLISECOND
 
     def _others(self, now: int, members: Sequence[str]) -> tuple[Sentence, ...]:
-        """What an operator wants to know of those who are not heard: do they live on the disk?"""
+        """Describe for the operator whether each node outside `members` still writes its disk heartbeat."""
         found: list[Sentence] = []
         for slot, peer in enumerate(self._peers):
             name = self._names[slot]
@@ -449,7 +470,7 @@ class DiskNode:
         return tuple(found)
 
     def _look_at_box(self, box: Letter | Fault | None) -> list[Effect]:
-        """A letter box that cannot be read is told once; while it is so nothing is known of letters."""
+        """Log once that the mailbox is unreadable. While it is, a poison pill cannot be seen."""
         before, self._box_fault = (
             self._box_fault,
             say("disk.box", fault=box.what) if isinstance(box, Fault) else "",
@@ -459,6 +480,7 @@ class DiskNode:
         return [self._say("error", "disk-fails", error=self._box_fault)]
 
     def _take_letter(self, letter: Letter, now: int) -> list[Effect]:
+        """Acknowledge the poison pill in the next heartbeat, and self-fence after that or after `_PILL_ACK_NS`."""
         if self._letter is not None:
             return []
         self._letter = letter

@@ -1,19 +1,20 @@
-"""What stands on a quorum disk: the layout, each block's bytes, and what is said of bytes that cannot be used.
+"""The on-disk format of a quorum disk: the layout, the encoding of each block, and the errors for unusable blocks.
 
-Decided here: where which block is, how a value becomes a block and back, and the one sentence for each kind of block that
-is refused. Not decided here: what the values mean (`disk`), how they get to the disk (`host/disk/access`).
+This module defines where each block is, how values are encoded and decoded, and one message for each kind of rejected
+block. The meaning of the values is in `disk`, and the I/O is in `host/disk/access`.
 
-Layout, in blocks of 512 or 4096 bytes: two copies of the header; two copies of each slot; one letter box for each slot.
-A node writes the two copies of its slot in turn, so that a write cut in the middle leaves the former one: a torn write
-is a write that did not happen. What a block says stands in its first 512 bytes, which disks write whole or not at all; the
-rest is zero. Every number is little-endian.
+The layout, in blocks of 512 or 4096 bytes, is: two copies of the header, two copies of each node's slot, and one
+poison-pill mailbox per slot. A node writes the two copies of its slot alternately, so an interrupted write leaves the
+previous copy intact: a torn write counts as no write. A block's contents are in its first 512 bytes, which disks write
+atomically; the rest is zero. All numbers are little-endian.
 
-    magic 8 | version 2 | kind 1 | place 1 | block bytes 4 | length 2 | zero 2 | sequence 8 | disk 16 | cluster 16 |
+    magic 8 | version 2 | kind 1 | slot 1 | block bytes 4 | length 2 | zero 2 | sequence 8 | disk 16 | cluster 16 |
     payload ... | MAC 16 (at 492) | CRC-32 4 (at 508)
 
-The MAC is the first half of HMAC-SHA-256 under the disk's own key; it covers all before it. That key lies in the header, sealed
-with the cluster's, so that a change of the cluster's key concerns the header alone: what nodes that are off have written, and
-letters, stay as they are. While the key is being changed, each copy of the header is sealed with one of the two.
+The MAC is the first half of HMAC-SHA-256 under the disk's own key, and covers all bytes before it. That key is stored
+in the header, encrypted with the cluster key. A change of the cluster key therefore affects only the header: the slots
+of nodes that are off, and poison pills, stay valid. During a key change, each copy of the header is encrypted with one
+of the two keys.
 """
 
 from __future__ import annotations
@@ -50,41 +51,40 @@ KIND_HEADER, KIND_RECORD, KIND_LETTER = 1, 2, 3
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """Why bytes from the disk cannot be used: what follows the name of the place, with the remedy.
-    `blank`: they are all zero. `damaged`: they may have been good once (a torn write, a bad sector)."""
+    """The reason why a block that was read from the disk cannot be used."""
 
-    what: Sentence
-    blank: bool = False
-    damaged: bool = False
+    what: Sentence  # The problem and its remedy, worded to follow the name of the block.
+    blank: bool = False  # The block is all zeros.
+    damaged: bool = False  # The block may have been valid once (a torn write, a bad sector).
 
     @property
     def text(self) -> str:
-        """`what` in English."""
+        """The message `what` in English."""
         return in_words(self.what)
 
 
 class Header(msgspec.Struct, frozen=True, kw_only=True):
-    """What every other block must agree with. `nodes`: the id of the node that owns each slot, 0 for a free one. `base_term`:
-    leases are numbered from here, so that a disk that is made anew never repeats a token. `created`: wall seconds, for people.
-    `key`: the disk's own, made anew with `disk`."""
+    """The header of a quorum disk. Every other block must match it."""
 
-    disk: bytes
-    key: bytes
+    disk: bytes  # The id of this initialization of the disk.
+    key: bytes  # The disk's own key, generated together with `disk`.
     block_bytes: int
     cluster: str
-    created: int
-    base_term: int
-    nodes: tuple[int, ...]
+    created: int  # Wall-clock seconds, for display only.
+    base_term: int  # Lease terms are numbered from here, so a reinitialized disk never repeats a fencing token.
+    nodes: tuple[int, ...]  # The id of the node that owns each slot; 0 for a free slot.
 
     def __repr__(self) -> str:
-        return f"Header(disk={self.disk.hex()}, nodes={self.nodes})"  # a secret never reaches a log
+        return f"Header(disk={self.disk.hex()}, nodes={self.nodes})"  # The key must never reach a log.
 
     def slot_of(self, node_id: int) -> int | None:
         return self.nodes.index(node_id) if node_id in self.nodes else None
 
 
 class Value(msgspec.Struct, frozen=True, kw_only=True):
-    """What a ballot decides: the holder of a term, by slot and boot, and the configuration it came with."""
+    """The value that a Paxos ballot decides: the lease holder for a term (slot and boot), and the version of its
+    configuration (epoch and lineage).
+    """
 
     slot: int = NO_SLOT
     boot: bytes = NO_BOOT
@@ -96,62 +96,53 @@ NOBODY = Value()
 
 
 class Record(msgspec.Struct, frozen=True, kw_only=True):
-    """One node's slot: written by that node only.
+    """The contents of one node's slot. Only that node writes it.
 
-    Heartbeat: `sequence` grows with each write; `wall_ms` is for people; `sees` has a bit for each slot whose node is in
-    this node's view; `complete`: they have most of the votes; `watchdog_ms` 0: none is armed; `death_ms`: within how long
-    after a letter the node is off for certain, by its own reckoning. `answered`: the number of the last letter obeyed; `end_ms`:
-    how long it may take to end itself then.
-
-    Lease: `decided` is the highest term whose holder is known; `released` the highest that this node gave back;
-    `renewal` grows with each claim of this node, and says for how long it claims (`lease_ms`) and for how much longer it
-    may still act (`margin_ms`; 0 from a release that states a promise to self-fence instead).
-
-    Ballot (Disk Paxos) for the holder of `term`: `tried` is the highest number begun, `accepted` the one under which
-    `value` was accepted (0: none); `given_up`: `tried` goes no further."""
+    The fields form three groups: the heartbeat (up to `end_ms`), the lease (`decided` to `margin_ms`), and the Disk
+    Paxos ballot (from `term`).
+    """
 
     node_id: int
     boot: bytes
-    sequence: int = 0
-    wall_ms: int = 0
+    sequence: int = 0  # Incremented with each write.
+    wall_ms: int = 0  # The wall clock, for display only.
     interval_ms: int = 0
-    watchdog_ms: int = 0
-    death_ms: int = 0
-    sees: int = 0
-    complete: bool = False
-    manager: bool = False
-    ending: bool = False
-    end_failed: bool = False
-    answered: int = 0
-    end_ms: int = 0
-    decided: int = 0
+    watchdog_ms: int = 0  # The watchdog timeout; 0 if no watchdog is armed.
+    death_ms: int = 0  # The node's own bound on the time from a poison pill until it is certainly off.
+    sees: int = 0  # One bit for each slot whose node is in this node's view (membership).
+    complete: bool = False  # Those nodes have a majority of the votes.
+    manager: bool = False  # The node's manager has reported recently.
+    ending: bool = False  # The node has read a poison pill and is self-fencing.
+    end_failed: bool = False  # Its attempt to self-fence has failed.
+    answered: int = 0  # The number of the last poison pill that it obeyed.
+    end_ms: int = 0  # How long it may take to self-fence after that.
+    decided: int = 0  # The highest term whose holder is known.
     holder: Value = NOBODY
-    released: int = 0
-    renewal: int = 0
-    lease_ms: int = 0
+    released: int = 0  # The highest term that this node has released.
+    renewal: int = 0  # Incremented with each claim (renewal of the lease) by this node.
+    lease_ms: int = 0  # The duration of that claim.
+    # How much longer the node may still act; 0 from releases that state a self-fencing promise instead.
     margin_ms: int = 0
-    term: int = 0
-    tried: int = 0
-    accepted: int = 0
+    term: int = 0  # The term whose holder the ballot decides.
+    tried: int = 0  # The highest ballot number that this node has begun.
+    accepted: int = 0  # The ballot number under which `value` was accepted; 0 if none.
     value: Value = NOBODY
-    given_up: bool = True
+    given_up: bool = True  # The ballot `tried` is abandoned.
 
 
 class Letter(msgspec.Struct, frozen=True, kw_only=True):
-    """A poison message in a node's letter box. It concerns one boot of that node; any other boot is not meant.
-
-    `how`: "off" or "reboot". `by`: id of the node that wrote it. `cause`: for people."""
+    """A poison pill in a node's mailbox. It applies to one boot of that node only."""
 
     boot: bytes
     number: int
-    how: str
-    by: int
+    how: str  # "off" or "reboot".
+    by: int  # The id of the node that wrote it.
     wall_ms: int
-    cause: str = ""
+    cause: str = ""  # For display only.
 
 
 def derive_key(secret: bytes) -> bytes:
-    """What seals the keys of quorum disks, from 32 bytes of the cluster's key."""
+    """Derive the key that encrypts the keys of quorum disks from 32 bytes of the cluster key."""
     return hmac.digest(secret, b"quorate quorum disk 1", "sha256")
 
 
@@ -164,21 +155,22 @@ def cluster_digest(cluster: str) -> bytes:
 
 
 def header_at(block_bytes: int, copy: int) -> int:
+    """Return the offset of one of the two copies of the header."""
     return copy * block_bytes
 
 
 def record_at(block_bytes: int, slot: int, copy: int) -> int:
-    """Offset of one of the two copies of a slot."""
+    """Return the offset of one of the two copies of a slot."""
     return (2 + 2 * slot + copy) * block_bytes
 
 
 def letter_at(block_bytes: int, slot: int) -> int:
-    """Offset of a slot's letter box; that of the slot behind the last one is the size of what is used."""
+    """Return the offset of a slot's mailbox. For `SLOTS_MAX`, this is the size of the used area."""
     return (2 + 2 * SLOTS_MAX + slot) * block_bytes
 
 
 def disk_bytes(block_bytes: int) -> int:
-    """What a quorum disk needs."""
+    """Return the minimum size of a quorum disk."""
     return letter_at(block_bytes, SLOTS_MAX)
 
 
@@ -191,7 +183,9 @@ def encode_header(header: Header, key: bytes) -> bytes:
 
 
 def _masked(text: bytes, key: bytes, disk: bytes) -> bytes:
-    """A disk's own key sealed with `key`, or the other way round. A mask serves for one text only, as `disk` is never the same."""
+    """Encrypt or decrypt a disk's own key with `key`, by XOR. Each mask is used for one key only, because `disk` never
+    repeats.
+    """
     mask = hmac.digest(key, b"quorate disk key" + disk, "sha256")
     return bytes(one ^ other for one, other in zip(text, mask, strict=True))
 
@@ -231,6 +225,7 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
 
 
 def encode_letter(letter: Letter, slot: int, header: Header) -> bytes:
+    """Encode a poison pill as the block for a slot's mailbox."""
     cause = letter.cause.encode()[:CAUSE_BYTES_MAX]
     payload = _LETTER.pack(letter.boot, letter.number, letter.how == "off", letter.by, letter.wall_ms, cause)
     return _sign(header, KIND_LETTER, slot, letter.number, payload)
@@ -255,6 +250,8 @@ def _sign(header: Header, kind: int, place: int, sequence: int, payload: bytes) 
 
 
 class _Opened(msgspec.Struct, frozen=True):
+    """The envelope fields and the payload of a block. Its checksum is verified, but its MAC is not."""
+
     place: int
     block_bytes: int
     sequence: int
@@ -264,8 +261,11 @@ class _Opened(msgspec.Struct, frozen=True):
 
 
 def read_header(first: bytes, cluster: str, keys: Sequence[bytes], size: int) -> Header | Fault:
-    """The header from a disk's first 8192 bytes (as many as there are); `size` of the whole disk. The second copy is used
-    where the first is damaged or sealed with another key."""
+    """Decode the header from the first 8192 bytes of a disk (fewer if it is smaller). `size` is the size of the whole
+    disk.
+
+    The second copy is used if the first is damaged or encrypted with another key.
+    """
     found = _header_copy(first, cluster, keys)
     if isinstance(found, Fault):
         for block_bytes in BLOCK_SIZES:
@@ -280,7 +280,9 @@ def read_header(first: bytes, cluster: str, keys: Sequence[bytes], size: int) ->
 
 
 def read_again(first: bytes, known: Header) -> Header | None:
-    """The header of a disk that was open before, `known`, with slots that were added since; None where that disk is not."""
+    """Decode the header of a disk that was open before as `known`, including slots added since. Return None if this is
+    no longer that disk.
+    """
     places = [header_at(known.block_bytes, copy) for copy in (0, 1)]
     found = [_header_copy(first[at : at + _CONTENT], known.cluster, (), (known.key,)) for at in places]
     same = [header for header in found if isinstance(header, Header) and header.disk == known.disk]
@@ -288,8 +290,10 @@ def read_again(first: bytes, known: Header) -> Header | None:
 
 
 def _header_copy(data: bytes, cluster: str, keys: Sequence[bytes], own_keys: tuple[bytes, ...] = ()) -> Header | Fault:
-    """Read one copy of the header, or say why it cannot be used. `keys` are those of the cluster; `own_keys` those of the disk itself,
-    where they are known."""
+    """Decode one copy of the header, or return why it cannot be used.
+
+    `keys` are the cluster's keys. `own_keys` are the keys of the disk itself, if they are known.
+    """
     opened = _open(data, KIND_HEADER, None)
     if isinstance(opened, Fault):
         return opened
@@ -319,7 +323,9 @@ def _header_copy(data: bytes, cluster: str, keys: Sequence[bytes], own_keys: tup
 
 
 def read_record(copies: Sequence[bytes], slot: int, node_id: int, header: Header) -> Record | Fault:
-    """The newer of the two copies of a slot that are whole; the fault of the first where neither is."""
+    """Return the newer valid copy of a slot. If neither is valid, return the first fault, preferring that of a copy
+    that is not blank.
+    """
     found = [_record_copy(data, slot, node_id, header) for data in copies]
     whole = [record for record in found if isinstance(record, Record)]
     if whole:
@@ -394,7 +400,7 @@ def _record_copy(data: bytes, slot: int, node_id: int, header: Header) -> Record
 
 
 def read_letter(data: bytes, slot: int, header: Header) -> Letter | Fault | None:
-    """A slot's letter box; None when it is empty."""
+    """Decode the poison pill in a slot's mailbox. Return None if the mailbox is empty."""
     opened = _open_ours(data, KIND_LETTER, slot, header)
     if isinstance(opened, Fault):
         return None if opened.blank else opened
@@ -406,6 +412,7 @@ def read_letter(data: bytes, slot: int, header: Header) -> Letter | Fault | None
 
 
 def _open_ours(data: bytes, kind: int, place: int, header: Header) -> _Opened | Fault:
+    """Decode a block's envelope, and check that the block belongs to this cluster and this disk and has a valid MAC."""
     opened = _open(data, kind, place)
     if isinstance(opened, Fault):
         return opened
@@ -421,7 +428,7 @@ def _open_ours(data: bytes, kind: int, place: int, header: Header) -> _Opened | 
 
 
 def _open(data: bytes, kind: int, place: int | None) -> _Opened | Fault:
-    """The envelope, without the question whose it is."""
+    """Decode a block's envelope, without checking its owner or its MAC."""
     if len(data) < _CONTENT:
         return Fault(what=say("disk.too-small"))
     content = data[:_CONTENT]

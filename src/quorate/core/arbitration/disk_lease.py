@@ -1,21 +1,22 @@
-"""The lease on a quorum disk: one holder at a time among nodes that can only read and write their blocks.
+"""The lease on a quorum disk: it has one holder at a time, among nodes that can only read and write blocks.
 
-Decided here: who holds which term, when a term may follow another, what a question is answered. Not decided here: when
-blocks are written and read (`disk`), what a grant is worth (`core/arbitration`).
+This module decides who holds each term of the lease, when the next term may begin, and how an arbiter request
+(`Question`) is answered. `disk` decides when blocks are written and read, and `core/arbitration` decides what a grant
+means for quorum.
 
-A disk has no compare-and-swap, so each term's holder is chosen by Disk Paxos (Gafni and Lamport, 2003) on one disk: a
-node writes only its own slot, then reads all slots, and what it wrote before it read is what makes it safe. How late a
-write lands, or how long a node stands still between two steps, costs time and never a second holder. Time comes in at one
-place only: when the holder of term k has shown no new claim for its lease (stretched by the drift of both clocks, plus
-the margin that an earlier release asks for), a ballot for term k+1 may begin.
+A disk has no compare-and-swap, so each term's holder is chosen by Disk Paxos (Gafni and Lamport, 2003) on one disk. A
+node writes only its own slot and then reads all slots; safety comes from writing before reading. A late write, or a
+node that pauses between two steps, costs time but never produces a second holder. Time matters in one place only: a
+ballot for term k+1 may begin when the holder of term k has made no new claim for the length of its lease (extended by
+the drift of both clocks, plus the margin that an older release asks for).
 
-A claim is what keeps a term: the holder writes `renewal + 1`, reads all slots, and is granted only if nobody has begun
-term k+1. Who begins k+1 writes its ballot first and then looks for a newer claim. Of two that cross, at least one sees the
-other: the claim is then not granted, or the ballot is given up. A holder that meets a ballot it cannot wait for (its owner
-is dead, or may have succeeded) stands for term k+1 itself.
+The holder keeps its term with a *claim*: it writes `renewal + 1`, reads all slots, and gets the grant only if no node
+has begun term k+1. A node that begins term k+1 writes its ballot first and then checks for a newer claim. If the two
+race, at least one sees the other, so either the claim is not granted or the ballot is abandoned. A holder that finds a
+ballot that it cannot wait for (its owner is dead, or may have succeeded) starts its own ballot for term k+1.
 
-Rejected: a delta lease (one block, write, wait longer than the slowest write, read again): it is wrong as soon as one
-write takes longer than was thought, and slow even when none does.
+A delta lease (one block: write, wait longer than the slowest write, read again) was rejected. It is unsafe as soon as
+one write takes longer than assumed, and slow even when none does.
 
 Source: E. Gafni, L. Lamport, "Disk Paxos", Distributed Computing 16 (2003).
 """
@@ -33,48 +34,49 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
-_BACKOFF_NS = 15 * MILLISECOND  # times the slot's number: who collides does not collide for ever
-_SOON_NS = 50 * MILLISECOND  # a damaged block may be a write in progress: it is looked at again
+_BACKOFF_NS = 15 * MILLISECOND  # Multiplied by the slot number, so that competing nodes do not collide forever.
+_SOON_NS = 50 * MILLISECOND  # A damaged block may be a write in progress, so it is read again after this time.
 PPM = 1_000_000
 
 
 def stretched_ms(duration_ms: int, drift_ppm: int) -> int:
-    """How long a fast clock must wait until a slow one has counted `duration_ms` for certain."""
+    """Return how long a fast clock must wait to be sure that a slow clock has counted `duration_ms`."""
     return -(-duration_ms * (PPM + drift_ppm) // (PPM - drift_ppm))
 
 
 class Stage(enum.Enum):
-    """What the last write was for."""
+    """The purpose of the last write."""
 
     IDLE = "idle"
-    PREPARE = "prepare"  # a ballot's number stands on the disk
-    ACCEPT = "accept"  # its value does
-    CLAIM = "claim"  # a claim of the term that is held
+    PREPARE = "prepare"  # It wrote a ballot number (Paxos phase 1).
+    ACCEPT = "accept"  # It wrote the ballot's value (Paxos phase 2).
+    CLAIM = "claim"  # It wrote a claim of the term that this node holds.
     RELEASE = "release"
 
 
 class LeaseStep(msgspec.Struct, frozen=True, kw_only=True):
-    """What follows from having read all slots. `me`: what this node writes next. `again`: write at once. `answer`: the
-    question is answered. `waits`: why it is not yet, in words. `look_at`: try again then, not at the usual time."""
+    """The result of one step of the lease protocol, after all slots were read."""
 
-    me: Record
-    again: bool = False
-    answer: ArbiterAnswer | None = None
-    waits: Said = ""
-    look_at: int | None = None
+    me: Record  # The record that this node writes next.
+    again: bool = False  # Write it at once.
+    answer: ArbiterAnswer | None = None  # The answer to the open request, if there is one now.
+    waits: Said = ""  # Why there is no answer yet.
+    look_at: int | None = None  # Retry at this time instead of at the next regular heartbeat.
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
-    """All slots as they were read, after `me` had been written. `issued` and `done`: BOOTTIME ns of the read."""
+    """One scan of the disk: all slots as they were read after this node had written its record."""
 
-    me: Record
+    me: Record  # The record that this node wrote.
     slots: Sequence[Record | Fault]
-    issued: int
-    done: int
+    issued: int  # When the read was issued, in BOOTTIME ns.
+    done: int  # When it completed, in BOOTTIME ns.
 
 
 class Lease:
-    """This node's part in choosing who holds the lease on a quorum disk. `names` has the node of each slot; the list may grow."""
+    """This node's part in choosing the lease holder on a quorum disk. `names` has the node name for each slot; the list
+    may grow.
+    """
 
     def __init__(self, *, slot: int, boot: bytes, names: Sequence[str], base_term: int, drift_ppm: int) -> None:
         self._slot = slot
@@ -84,11 +86,11 @@ class Lease:
         self._drift_ppm = drift_ppm
         self._stage = Stage.IDLE
         self._question: Question | None = None
-        self._own_ballot = False  # for the term after the one that this node holds itself
+        self._own_ballot = False  # The current ballot is for the term after one that this node holds itself.
         self._pause_until = 0
         self._tries = 0
-        self._seen: tuple[int, int] = (-1, -1)  # (term, renewal) of the holder
-        self._seen_at = 0  # the end of the first read that showed it
+        self._seen: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
+        self._seen_at = 0  # When the first read that showed it completed.
 
     @property
     def question(self) -> Question | None:
@@ -99,26 +101,29 @@ class Lease:
         return self._stage
 
     def ask(self, question: Question) -> None:
-        """Takes the place of the question before. A ballot that is under way goes on for the new one."""
+        """Replace the open request. A ballot in progress continues for the new request."""
         self._question = question
         self._tries = 0
         if self._stage in (Stage.CLAIM, Stage.RELEASE):
             self._stage = Stage.IDLE
 
     def forget(self) -> None:
-        """Nobody waits for the answer any more."""
+        """Drop the open request, because no client waits for the answer any more."""
         self._question = None
 
     def interrupted(self) -> None:
-        """What was last written may not stand on the disk: the step begins anew."""
+        """Restart the current step, because the last write may not have reached the disk."""
         self._stage = Stage.IDLE
 
     def started(self, me: Record) -> Record:
-        """What a node goes on with that has just read its own slot. A ballot of a former run goes no further."""
+        """Return the record to continue with after this node first read its slot. A ballot from a previous run is
+        abandoned.
+        """
         self._stage = Stage.IDLE
         return msgspec.structs.replace(me, given_up=True)
 
     def step(self, look: Look) -> LeaseStep:
+        """Advance the protocol by one step, after a heartbeat that wrote this node's slot and read all slots."""
         me = self._learn(look)
         self._observe(me, look)
         question = self._question
@@ -166,12 +171,12 @@ class Lease:
         return LeaseStep(me=claim, again=True)
 
     def _claimed(self, me: Record, look: Look, question: Question) -> LeaseStep:
-        """The claim stands on the disk and nothing newer was decided: did anybody begin the next term?"""
+        """Grant the request unless a node has begun the next term. The claim is on disk, and no newer term is decided."""
         self._stage = Stage.IDLE
         for slot, record in enumerate(self._records(look)):
             if record.term == me.decided + 1 and (not record.given_up or record.accepted):
                 if slot != self._slot and not record.given_up and not record.accepted and self._tries == 0:
-                    self._tries = 1  # it sees the claim and gives up, if it lives
+                    self._tries = 1  # If that node is alive, it will see the claim and abandon its ballot.
                     return LeaseStep(
                         me=me, waits=say("disk.asks", node=self._names[slot]), look_at=look.done + _SOON_NS
                     )
@@ -180,7 +185,7 @@ class Lease:
         return self._answered(me, self._answer(me, question, Verdict.GRANTED, detail, token=me.decided))
 
     def _stand(self, me: Record, look: Look, *, own: bool) -> LeaseStep:
-        """Begin a ballot for the term after the one that is decided."""
+        """Start a ballot for the term after the last decided one."""
         term = me.decided + 1
         tried = max((record.tried for record in self._records(look) if record.term == term), default=0)
         tried = max(tried, me.tried if me.term == term else 0)
@@ -233,21 +238,21 @@ class Lease:
         return self._answered(me, self._answer(me, question, verdict, why))
 
     def _put_down(self, me: Record) -> LeaseStep:
-        """Nobody asks: a ballot that was begun must not stand in the others' way."""
+        """Abandon any ballot in progress when no request is open, so that it does not block other nodes."""
         self._stage = Stage.IDLE
         if me.given_up:
             return LeaseStep(me=me)
         return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True)
 
     def _records(self, look: Look) -> list[Record]:
-        """All slots, this node's own as it was written. None of them is damaged where this is asked."""
+        """Return all slots, with this node's own as it was written. The caller has made sure that none is damaged."""
         found = [record for record in look.slots if isinstance(record, Record)]
         assert len(found) == len(look.slots)
         found[self._slot] = look.me
         return found
 
     def _learn(self, look: Look) -> Record:
-        """The newest term whose holder anybody knows, into this node's own record."""
+        """Return this node's record, updated with the newest decided term in any slot."""
         me = look.me
         if me.decided < self._base_term:
             me = msgspec.structs.replace(me, decided=self._base_term, holder=Value())
@@ -257,7 +262,7 @@ class Lease:
         return me
 
     def _observe(self, me: Record, look: Look) -> None:
-        """Since when the holder has shown no new claim, counted from the end of a read."""
+        """Track since when the holder has made no new claim, measured from the end of a read."""
         holder = look.slots[me.holder.slot] if me.holder.slot < len(look.slots) else None
         if isinstance(holder, Fault):
             return
@@ -266,7 +271,7 @@ class Lease:
             self._seen, self._seen_at = seen, look.done
 
     def _available(self, me: Record, look: Look, question: Question) -> tuple[bool, Sentence]:
-        """May a ballot for the next term begin? With the reason in words."""
+        """Return whether a ballot for the next term may begin, and the reason."""
         slot = me.holder.slot
         name = self._name(slot)
         if slot == NO_SLOT:
@@ -289,7 +294,9 @@ class Lease:
         return False, say("disk.held-until", node=name, term=me.decided, rest_ms=rest)
 
     def _outbid(self, me: Record, look: Look) -> bool:
-        """Somebody stands for the same term with a higher number, and may have gone on or go on with it."""
+        """Return whether another node has a higher ballot for the same term that it has continued or may still
+        continue.
+        """
         return any(
             record.accepted > me.tried
             or (record.tried > me.tried and not (record.given_up and record.accepted < record.tried))
@@ -313,6 +320,7 @@ class Lease:
         return ""
 
     def _looked(self, me: Record, look: Look, question: Question) -> ArbiterAnswer:
+        """Return the answer to a `LOOK` request, which only asks who holds the lease."""
         problem = self._problem(look.slots)
         if self._is_mine(me):
             return self._answer(
@@ -323,7 +331,7 @@ class Lease:
         return self._answer(me, question, Verdict.FREE if free else Verdict.HELD, detail)
 
     def _answered(self, me: Record, answer: ArbiterAnswer) -> LeaseStep:
-        """The answer, and what was begun for it is put down."""
+        """Return a step that delivers the answer and abandons any ballot that was started for it."""
         self._stage = Stage.IDLE
         if me.given_up:
             return LeaseStep(me=me, answer=answer)

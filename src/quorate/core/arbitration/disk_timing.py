@@ -1,13 +1,17 @@
-"""The times of quorum disk, watchdog and disk fencing: whether they add up, and when an evicted node counts as off.
+"""The timing of the quorum disk, the watchdog and poison-pill fencing: whether the timeouts are consistent, and when a
+fenced node counts as off.
 
-The sums are pure, for `quorate disk check` and the doctor.
-Decided here: within how long after a letter a node is off for certain (`death_ms`), how long a fence agent waits that gets
-no answer (`letter_wait_ms`), within how long a node that may not go on is ended (`node_end_ms`), and which combinations of
-times are refused or unwise, each in a sentence with the remedy.
+The calculations are pure functions, used by `quorate disk check` and `quorate doctor`. They determine:
 
-A node that can read its letter box ends at once. One that cannot is content for `watch_ms` after its last good read, or as
-long as it stands in a view with most of the votes, which it may believe for `token_ms` and a moment after that has ceased
-to be so; then its stamp grows stale (`STALE_MS`), the watchdog is fed no more, and `watchdog_ms` later the node is off.
+* how long after a poison pill a node is certainly off (`death_ms`);
+* how long a fence agent waits if the pill is not acknowledged (`pill_wait_ms`);
+* how long it takes to reset a node whose manager hangs (`node_end_ms`);
+* which combinations of timeouts are invalid or unwise, each with a message and a remedy.
+
+A node that can read its mailbox self-fences at once. A node that cannot stays healthy for `watch_ms` after its last
+successful read, or as long as it is in a view (membership) with a majority of the votes. It may go on believing in that
+majority for `token_ms` and a little longer after losing it. Then its liveness timestamp becomes stale (`STALE_MS`), the
+watchdog is no longer fed, and `watchdog_ms` later the node is off.
 """
 
 from __future__ import annotations
@@ -22,38 +26,37 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 
-INTERVAL_MS = 500  # between two beats on the disk
-WATCH_MS = 3_000  # a letter box that was read within this time counts as watched
-STAMP_MS = 250  # how often the disk process and the manager stamp
-STALE_MS = 1_500  # a stamp of the disk process that is older is stale for the watchdog
-VIEW_MS = 3_000  # from a peer's loss to a view without it, and to the manager's word of it
+INTERVAL_MS = 500  # The time between two disk heartbeats.
+WATCH_MS = 3_000  # A mailbox counts as monitored if it was read within this time.
+STAMP_MS = 250  # How often the disk process and the manager update their liveness timestamps.
+STALE_MS = 1_500  # The watchdog feeder treats an older timestamp of the disk process as stale.
+# The time from the loss of a peer until there is a view without it and the manager has reported that.
+VIEW_MS = 3_000
 WATCHDOG_MS_MIN = 2_000
-QUIET_MS = 2_000  # a slot that has stood still for less is no silent one,
-QUIET_BEATS = 4  # nor for fewer of its node's beats
-REACH_MS = 2_000  # for the agent itself: to start, to read, to write
+QUIET_MS = 2_000  # A slot counts as silent only after it is unchanged for this long.
+QUIET_BEATS = 4  # It must also be unchanged for this many of its node's heartbeat intervals.
+REACH_MS = 2_000  # The time that the fence agent itself needs to start, read and write.
 MARGIN_MS = 1_000
 
 
 class Times(msgspec.Struct, frozen=True, kw_only=True):
-    """All in milliseconds. `watchdog_ms` 0: no watchdog. `lease_ms`, `timeout_ms`, `ask_ms`: the disk arbiter's lease, its
-    patience with an answer, and how often it is asked. `fence_ms`: what the cluster gives the fence device (0: there is
-    none). `letter_ms`: what that device waits for an answer (0: by itself)."""
+    """The timeouts that must be consistent with each other, in milliseconds."""
 
     token_ms: int
-    watchdog_ms: int = 0
+    watchdog_ms: int = 0  # 0 if there is no watchdog.
     manager_stall_ms: int = 10_000
     interval_ms: int = INTERVAL_MS
     watch_ms: int = WATCH_MS
-    lease_ms: int = 8_000
-    timeout_ms: int = 2_000
-    ask_ms: int = 2_000
+    lease_ms: int = 8_000  # The disk arbiter's lease.
+    timeout_ms: int = 2_000  # How long the cluster waits for the disk arbiter's answer.
+    ask_ms: int = 2_000  # How often the disk arbiter is asked.
     drift_ppm: int = 10_000
-    fence_ms: int = 0
-    letter_ms: int = 0
+    fence_ms: int = 0  # The cluster's timeout for the fence device; 0 if there is no device.
+    letter_ms: int = 0  # How long that device waits for a poison pill to be acknowledged; 0 means automatic.
 
 
 def times_of(chosen: Settings, arbiter: Arbiter) -> Times:
-    """The times of a quorum disk and the watchdog, as quorate.toml has them."""
+    """Return the timeouts of a quorum disk and the watchdog as configured in quorate.toml."""
     beat_ms = int(arbiter.options.get("beat_ms") or INTERVAL_MS)
     return Times(
         token_ms=chosen.token_ms,
@@ -69,12 +72,14 @@ def times_of(chosen: Settings, arbiter: Arbiter) -> Times:
 
 
 def feed_ms(watchdog_ms: int) -> int:
-    """How often a watchdog is fed."""
+    """Return the interval at which a watchdog with this timeout is fed."""
     return max(100, min(1_000, watchdog_ms // 5))
 
 
 def death_ms(times: Times) -> int:
-    """The longest time from a letter on the disk until its node is off, by that node's clock; 0 where nothing would force it."""
+    """Return the longest time from a poison pill on the disk until its target is off, by the target's clock; 0 if no
+    watchdog enforces it.
+    """
     if not times.watchdog_ms:
         return 0
     unwatched = max(times.watch_ms, times.token_ms + VIEW_MS + STALE_MS)
@@ -82,27 +87,29 @@ def death_ms(times: Times) -> int:
 
 
 def quiet_ms(interval_ms: int) -> int:
-    """How long a slot stands still until its node counts as silent."""
+    """Return how long a slot must be unchanged before its node counts as silent."""
     return max(QUIET_MS, QUIET_BEATS * interval_ms)
 
 
 def letter_wait_ms(death: int, drift_ppm: int) -> int:
-    """How long the writer of a letter waits by its own clock before silence counts as off."""
+    """Return how long the sender of a poison pill waits, by its own clock, before a silent target counts as off."""
     return stretched_ms(death, drift_ppm) + MARGIN_MS
 
 
 def node_end_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
-    """The longest time from the moment in which a node's manager hangs until the node is off. It is 0 without a watchdog: then the node is
-    never off for certain."""
+    """Return the longest time from a hang of a node's manager until the node is off.
+
+    The result is 0 without a watchdog, because the node is then never certainly off.
+    """
     return manager_stall_ms + STAMP_MS + feed_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
 
 
 class Misfit(msgspec.Struct, frozen=True, kw_only=True):
-    """Times that do not go together. `what` and `remedy`: parts of the sentence that `said` is."""
+    """A combination of timeouts that is invalid or unwise."""
 
-    what: Sentence
+    what: Sentence  # The problem.
     remedy: Sentence
-    said: Sentence
+    said: Sentence  # The full message, made of `what` and `remedy`.
 
 
 def _misfit(what: Sentence, remedy: Sentence, whole: str = "flaws.and-remedy") -> Misfit:
@@ -110,7 +117,7 @@ def _misfit(what: Sentence, remedy: Sentence, whole: str = "flaws.and-remedy") -
 
 
 def problems(times: Times) -> tuple[Misfit, ...]:
-    """What does not add up, the worst first; empty if all does."""
+    """Return the problems with these timeouts, the worst first."""
     found: list[Misfit] = []
     if times.fence_ms and not times.watchdog_ms:
         found.append(_misfit(say("disk.no-watchdog"), say("disk.set-watchdog")))
@@ -146,33 +153,41 @@ def problems(times: Times) -> tuple[Misfit, ...]:
     return tuple(found)
 
 
-# Eviction: a letter in a node's box, and when that node counts as off.
-# Decided here: what the writer of a letter may conclude from what it reads afterwards. It concludes "off" from
-# * an answer, after which the node's slot stands still for longer than the node's end may take: it read the letter and has ended
-#   itself;
-# * another boot in the slot than the one that was meant, once it writes: the one that was meant is over. Which one that is the
-#   cluster says; where nobody does, it is the one in the slot, and is certain only if it has written since;
-# * silence for as long as that node itself says its watchdog needs (`death_ms`, stretched by the drift), with the letter in the
-#   box all the time. Of a node whose watchdog is not armed silence proves nothing.
-# Anything else is no conclusion, and in the end a failure.
+# Eviction is fencing by poison pill. The sender concludes that the target is off from one of these observations:
+# * The target acknowledges the pill, and its slot then stays unchanged for longer than self-fencing may take.
+# * Another boot than the targeted one writes the slot, so the targeted boot is over. The cluster names the targeted
+#   boot. If it does not,
+#   the boot in the slot is targeted, and the conclusion is valid only if that boot has written since.
+# * The target is silent for as long as it says its watchdog needs (`death_ms`, extended by the clock drift), and the
+#   pill is in its
+#   mailbox all that time. Silence proves nothing about a node whose watchdog is not armed.
+# Anything else is inconclusive, and the fencing eventually fails.
 
-UNGUARDED_MS = 10_000  # how long an answer is waited for where silence proves nothing
+UNGUARDED_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.
 
 
 class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The outcome of an eviction: whether the target is off, and a message (`said`) that gives the reason."""
+
     off: bool
     said: Sentence
 
     @property
     def text(self) -> str:
-        """`said` in English."""
+        """The message in English."""
         return in_words(self.said)
 
 
 class Eviction:
-    """`letter` is to be written, then `look` is to be called with what was read, about every half second. `rewrite` says
-    that the letter must be written again. `letter_ms`: how long to wait for an answer; 0: as long as it takes. `is_named`: the
-    letter's boot is the one that is meant, whatever the slot shows."""
+    """One attempt to fence a node with a poison pill.
+
+    The caller writes `pill`, and then calls `check` about every half second with what it has read. `rewrite` is true
+    when the pill must be written again.
+
+    `pill_timeout_ms` is how long to wait for an acknowledgement, if that is longer than the target's watchdog needs; 0
+    means automatic. `is_named` is true if the cluster named the boot in the pill, so that it is the target whatever the
+    slot shows.
+    """
 
     def __init__(
         self,
@@ -200,7 +215,7 @@ class Eviction:
 
     @staticmethod
     def refused(name: str, record: Record | Fault) -> Sentence | None:
-        """Why no letter can be written to this slot; None if one can."""
+        """Return why no poison pill can be sent to this slot, or None if one can."""
         if isinstance(record, Fault):
             return say("disk.slot", node=name, fault=record.what)
         if record.boot == NO_BOOT:
@@ -209,15 +224,17 @@ class Eviction:
 
     @property
     def wait_ms(self) -> int:
-        """How long to wait before a silent node counts as off, from the moment in which the letter is in the box; 0 where silence proves
-        nothing."""
+        """How long the pill must be in the mailbox before a silent target counts as off; 0 if silence proves nothing."""
         if not self._death_ms:
             return 0
         return max(self._letter_ms, letter_wait_ms(self._death_ms, self._drift_ppm))
 
     def look(self, record: Record | Fault, box: Letter | Fault | None, began: int, done: int) -> EvictionResult | None:
-        """`began` and `done`: of the reading. What it shows for the first time may be as young as `done`; what it shows again has
-        stood until `began`."""
+        """Evaluate one read of the target's slot and mailbox. Return None while there is no conclusion.
+
+        A change that is seen for the first time may be as recent as `read_done`. A value that is seen again is only
+        known to have lasted until `read_began`.
+        """
         self._look_at_box(box, done)
         if isinstance(record, Fault):
             return EvictionResult(off=False, said=say("disk.slot", node=self._name, fault=record.what))
@@ -261,11 +278,13 @@ class Eviction:
         if quiet_ms >= self._still_ms:
             return EvictionResult(off=True, said=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
         if (self._moved_at - since) // MILLISECOND < self.wait_ms:
-            return None  # it may have ended just now
+            return None  # The target may have stopped only just now.
         return EvictionResult(off=False, said=say("disk.disobeys", node=self._name))
 
     def _unguarded(self, quiet_ms: int, now: int) -> EvictionResult | None:
-        """An answer has as long again to be followed by silence."""
+        """Fail after `NO_WATCHDOG_WAIT_MS` without an acknowledgement. After an acknowledgement, the target gets that
+        long again to fall silent.
+        """
         latest = self._moved_at if self._is_ending else now
         if (latest - self._began) // MILLISECOND < UNGUARDED_MS:
             return None
@@ -278,11 +297,13 @@ class Eviction:
         return EvictionResult(off=False, said=say(code, node=self._name))
 
     def _answers(self, box: Letter | Fault | None) -> int:
-        """The number of the letter that counts."""
+        """Return the number of the poison pill that the target must acknowledge."""
         return box.number if isinstance(box, Letter) and box.boot == self._letter.boot else self._letter.number
 
     def _look_at_box(self, box: Letter | Fault | None, now: int) -> None:
-        """Another letter to the same boot does as well as ours."""
+        """Track whether a poison pill for the targeted boot is in the mailbox. Another sender's pill is as good as
+        ours.
+        """
         if isinstance(box, Letter) and box.boot == self._letter.boot:
             self.rewrite = False
             if self._in_box_since is None:

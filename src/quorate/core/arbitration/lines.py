@@ -1,4 +1,11 @@
-"""One arbiter as this node deals with it: its word, the open question, and what others may still count of its grant."""
+"""This node's state for each arbiter: its verdicts, the request in flight, and which members may still count its grant.
+
+An arbiter is a third party that either votes, by granting a lease to one partition, or may veto.
+`core/arbitration/machine` updates this state.
+
+A *view* is an agreed membership. A configuration's version consists of its *lineage* and *epoch*; an arbiter records
+them and rejects requests with older ones.
+"""
 
 from __future__ import annotations
 
@@ -12,49 +19,55 @@ POSITIVE = (Verdict.GRANTED, Verdict.CLEAR)
 
 
 class ArbiterWord(msgspec.Struct, frozen=True, kw_only=True):
-    """An arbiter's word as the log has it. `until`: BOOTTIME ns, up to which a positive one counts."""
+    """An arbiter's verdict as it was delivered through the replicated log."""
 
     verdict: Verdict
-    until: int = 0
+    until: int = 0  # When a positive verdict expires, in BOOTTIME ns.
     token: int = 0
     holder: str = ""
     detail: str = ""
-    lineage: int = 0  # that the arbiter has recorded with a grant
+    lineage: int = 0  # The lineage that the arbiter recorded with a grant.
 
     def counts(self, now: int) -> bool:
+        """Return whether the verdict is positive and has not expired."""
         return self.verdict in POSITIVE and now < self.until
 
 
 class PendingQuestion(msgspec.Struct):
+    """A request to an arbiter that has not been answered yet."""
+
     question: Question
     asked_at: int
     deadline: int
 
 
 class ArbiterLine(msgspec.Struct):
-    """This node's dealings with one arbiter. `words`: in this view, by the log, to whom; of one that votes the last only. `heard`: of
-    these the one that counts longest, which is the side's. `last`: the last answer, for people."""
+    """This node's state for one arbiter."""
 
     arbiter: Arbiter
+    # This view's logged verdicts, by holder. For a voting arbiter, only the last one.
     words: dict[str, ArbiterWord] = msgspec.field(default_factory=dict)
+    # The verdict in effect for the partition: the one in `words` that expires last.
     heard: ArbiterWord | None = None
-    next_at: int = 0
-    open: PendingQuestion | None = None
-    token: int = 0
-    is_holder: bool = False  # as far as this node can tell: something of it may be recorded there
-    told: tuple[str, ...] = ()  # other members of this view who count the grant of this node
-    told_until: int = 0  # by this clock; from then on none of them does
-    lost_until: int = 0  # up to then one that this node has lost may count it: it notices that a token later at most
-    taken_back_at: int = 0  # place in the view's log of the word that it counts no more; 0: none
-    unreleased: int = -1  # epoch of a release that was not answered
-    floor: int = 0  # an epoch of this lineage that the arbiter has recorded
-    last: ArbiterAnswer | None = None
-    last_at: int = 0
-    until: dict[int, int] = msgspec.field(
-        default_factory=dict
-    )  # key of a question -> end of its grant, until the log has it
-    accepted_lineage: int = 0  # the highest that the arbiter is known to have recorded from this partition
-    counted_token: int = 0  # of the last grant to this node that came through the log
+    next_at: int = 0  # When the next request is due.
+    open: PendingQuestion | None = None  # The request in flight.
+    token: int = 0  # The fencing token of this node's grant.
+    is_holder: bool = False  # The arbiter may have this node recorded as the holder.
+    told: tuple[str, ...] = ()  # The other members of this view that count this node's grant.
+    told_until: int = 0  # From this time on, by the local clock, none of them counts it.
+    # Until then a lost member may still count it; it notices the loss at most one token timeout later.
+    lost_until: int = 0
+    taken_back_at: int = 0  # The index in this view's log of the entry that withdrew the grant; 0 if none.
+    unreleased: int = -1  # The epoch of a release request that was not answered; -1 if none.
+    floor: int = 0  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
+    last: ArbiterAnswer | None = None  # The last answer that this node received.
+    last_at: int = 0  # When it received that answer.
+    # Request key -> expiry of its grant, kept until the grant is delivered through the log.
+    until: dict[int, int] = msgspec.field(default_factory=dict)
+    # The highest lineage that the arbiter is known to have recorded from this partition.
+    accepted_lineage: int = 0
+    # The fencing token of the last grant to this node that was delivered through the log.
+    counted_token: int = 0
 
     @property
     def votes(self) -> bool:
@@ -62,7 +75,11 @@ class ArbiterLine(msgspec.Struct):
 
 
 def lines_of(arbiters: Collection[Arbiter], lines: Mapping[str, ArbiterLine]) -> dict[str, ArbiterLine]:
-    """The dealings with each so far, by its name. It may have had another one: while it was coming, or before it was renamed."""
+    """Return the state for each arbiter by name, reusing the existing `states` after a change of the settings.
+
+    An arbiter's existing state may be under another name: the temporary one from while it was being added, or the one
+    before a rename.
+    """
     left = dict(lines)
     named = {each.name: _taken(left, each, (each.name, each.name + COMING)) for each in arbiters}
     return {
@@ -71,12 +88,12 @@ def lines_of(arbiters: Collection[Arbiter], lines: Mapping[str, ArbiterLine]) ->
 
 
 def _taken(left: dict[str, ArbiterLine], arbiter: Arbiter, names: Iterable[str]) -> ArbiterLine | None:
-    """The first under these names that is about this third party. It is nobody else's then."""
+    """Remove and return the first state under one of `names` that belongs to the same third party as `arbiter`."""
     name = next((name for name in names if name in left and left[name].arbiter.is_one_with(arbiter)), None)
     if name is None:
         return None
     known = left.pop(name)
     if known.arbiter.name != arbiter.name:
-        known.open = None  # the answer has the former name
+        known.open = None  # The answer would arrive under the old name.
     known.arbiter = arbiter
     return known

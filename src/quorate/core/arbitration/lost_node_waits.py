@@ -1,35 +1,47 @@
-"""The waits for a lost node: until when nothing is done against it, and who may end the wait.
+"""All waits for a lost node: until when the cluster takes no action against it, and what may end a wait early.
 
-The cluster does one of two things against an absent node. It fences the node, or, with `stonith-enabled=false`, takes it for off. Neither
-happens while one of these waits runs; only the lapse delays no fence device. Several waits may run at once: then the last one counts.
+The cluster either fences an absent node or, with `stonith-enabled=false`, assumes that it is off. Neither happens while
+one of these waits runs. The exception is the promise expiry, which does not delay a fence device. If several waits run
+at once, the one that ends last applies.
 
-| Wait            | Begins when                                     | Lasts                                               |
-|-----------------|-------------------------------------------------|-----------------------------------------------------|
-| manager grace   | the node is up, and its manager is gone         | `manager_grace_ms`                                  |
-| engine restart  | the node is lost, and its machine still answers | 5 s at most; without fencing, its stops too         |
-| engine change   | all nodes begin to change their engine          | 18 s and a token; without fencing, its stops too    |
-| takeover delay  | the node is lost, and an arbiter postpones      | `takeover_ms`, or until a person decides            |
-| never seen      | the DC's manager starts, and misses the node    | `dc-deadtime`                                       |
-| quorum regained | this side gets the right to fence back          | two tokens                                          |
-| rejoin          | a node that left with services is to be fenced  | `dc-deadtime`                                       |
-| late order      | an order to fence its former boot is still open | until it ends, or hangs: after 15 s at the earliest |
-| boot after it   | such an order has switched the new boot off     | as long as the order took, and 5 s                  |
-| lapse           | the node is lost, and has promised to self-fence | until its promise has expired                      |
+The *manager* is a node's main cluster process, and the *engine* is its messaging layer (quorate's own, or Corosync). A
+*promise* is a node's guarantee to self-fence within a given time. A *late order* is a fencing request for an earlier
+boot of the node.
 
-| Who may end a wait early                  | Which waits                                                             |
-|-------------------------------------------|-------------------------------------------------------------------------|
-| the node, by coming back                  | all                                                                     |
-| an operator, by `stonith_admin --reboot`  | all: a fencing that an operator asks for needs only the right to fence  |
-| an operator, by `stonith_admin --confirm` | all; refused while the node shows signs of life, unless it is forced    |
-| an operator, by `quorate takeover now`    | the takeover delay; refused in the same way. After a `no` it has no end |
-| the node's machine, by falling silent     | the engine restart                                                      |
+| Wait                  | Begins when                                          | Lasts                                             |
+|-----------------------|------------------------------------------------------|---------------------------------------------------|
+| manager grace         | the node is up, but its manager is gone              | `manager_grace_ms`                                |
+| engine restart        | the node is lost, but its machine still responds     | at most 5 s; without fencing, plus its stop time  |
+| engine change         | all nodes begin to switch to another engine          | 18 s and a token; without fencing, plus stop time |
+| failover delay        | the node is lost, and an arbiter postpones           | `takeover_ms`, or until an operator decides       |
+| never seen            | the DC's manager starts, and the node is missing     | `dc-deadtime`                                     |
+| quorum regained       | this partition regains permission to fence           | two token timeouts                                |
+| rejoin                | a node that left with services is to be fenced       | `dc-deadtime`                                     |
+| late order            | a request to fence its earlier boot is still open    | until it ends, or counts as hung (15 s or more)   |
+| boot after late order | such a request has powered off the new boot          | as long as the request took, plus 5 s             |
+| promise expiry        | the node is lost, and has promised to self-fence     | until its promise has expired                     |
 
-Each wait has a section below, in the order of the table. A function named `..._until` gives the first instant at which the wait is over, in
-BOOTTIME ns. The module in the section's heading keeps the times, sets the timer and tells people. The last section says which step waits.
+| What ends a wait early                      | Which waits                                                                 |
+|---------------------------------------------|-----------------------------------------------------------------------------|
+| the node rejoins                            | all                                                                         |
+| an operator runs `stonith_admin --reboot`   | all: an operator's request needs only the partition's permission to fence   |
+| an operator runs `stonith_admin --confirm`  | all; refused while the node shows signs of life, unless forced              |
+| an operator runs `quorate takeover now`     | the failover delay; refused in the same way. After `no` the delay never ends |
+| the node's machine stops responding         | the engine restart                                                          |
 
-Not decided here: whether this side may act at all (`core/quorum`), and the delays within a fencing that was asked for: the head start in a
-fence race (`fencing/race`), the time of a watchdog (`fencing/watchdog_fencing`) and the pause after a failed attempt
-(`fencing/due_requests`).
+The functions below are in the order of the first table. A function named `..._until` returns the first instant at which
+the wait is over, in BOOTTIME ns. The last three functions say which step of the cluster is held back. These modules
+track the times, set the timers and log the waits:
+
+* `controller/absence`: manager grace, never seen, quorum regained, rejoin
+* `manager/engine_restarts`: engine restart, engine change
+* `arbitration/machine`: failover delay
+* `fencing/race`: late order, boot after late order
+* `manager/watchdog_waits`: promise expiry
+
+Whether this partition may act at all is decided in `core/quorum`. The delays within a requested fencing are elsewhere
+too: the fencing delay in a fence race (`fencing/race`), the watchdog wait (`fencing/watchdog_fencing`) and the backoff
+after a failed attempt (`fencing/due_requests`).
 """
 
 from __future__ import annotations
@@ -40,57 +52,70 @@ from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND, SECOND
 
-NEVER = 1 << 62  # the end of a wait that no time ends
+NEVER = 1 << 62  # The end time of a wait that never times out.
 
 
 def manager_grace_until(gone_at: int, grace_ms: int) -> int:
-    """The end of the wait for a manager that its supervisor starts again. Until then its node counts as online, and after it as lost.
-    Every member counts it, so a new DC does not begin it again."""
+    """Return when the wait ends for a manager that its supervisor is restarting.
+
+    The node counts as online until then, and as lost afterwards. Every member tracks this wait, so a new DC does not
+    restart it.
+    """
     return gone_at + grace_ms * MILLISECOND
 
 
-ENGINE_GRACE_MS = 5_000  # by then the node's manager, which is in no view, begins to stop what it runs
-SIGN_NS = (
-    3 * SECOND
-)  # so long a sign counts: a kernel may refuse only one packet in a second; then the new engine joins
-STEADY_NS = 60 * SECOND  # a node that has been back for so long gets the whole wait again
-ENDS_MAX = 5  # after more losses without being steady in between, a node is not waited for, even in an engine change
+ENGINE_GRACE_MS = 5_000  # By then the node's manager, which has no membership, begins to stop its resources.
+# How long a sign of life is valid: a kernel may reject only one packet per second, and the new engine then has to join.
+SIGN_NS = 3 * SECOND
+STEADY_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
+# After more losses with no steady period between them, a node gets no wait, even in an engine change.
+ENDS_MAX = 5
 
 
 def engine_grace_ms(manager_grace_ms: int, stops_ms: int) -> int:
-    """The length of the wait for an engine that has ended. `stops_ms` is 0 with fencing. Without fencing it is the time in which the node
-    stops all its services: nobody ends the node, so it must have stopped for certain."""
+    """Return the length of the wait for an engine that has exited.
+
+    `stops_ms` is 0 with fencing. Without fencing it is the time that the node needs to stop all its services: nothing
+    powers the node off, so they must certainly have stopped.
+    """
     return min(manager_grace_ms, ENGINE_GRACE_MS) + stops_ms
 
 
 def engine_restart_latest(lost_at: int, grace_ns: int, spent_ns: int) -> int:
-    """The end of the wait for an engine if the machine answers all the time. `spent_ns`: how long the node has been away before, since it
-    was last steady."""
+    """Return when the wait for an engine ends if the machine keeps responding.
+
+    `spent_ns` is how long the node has already been absent since it was last steady.
+    """
     return lost_at + grace_ns - spent_ns
 
 
 def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, sign_at: int) -> int:
-    """The end of the wait for an engine, by the last sign that the machine is alive. A machine without power gives no signs."""
+    """Return when the wait for an engine ends, given the machine's last sign of life. A machine without power gives
+    none.
+    """
     return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_NS)
 
 
-CHANGE_LEAD_NS = (
-    1500 * MILLISECOND
-)  # from the word to the change: everybody has heard of it by then; the supervisors look twice a second
-CHANGE_AWAY_NS = (
-    15 * SECOND
-)  # from the change on, a node may keep its services without a group: for the way there and back
+# From the announcement to the change. All nodes have received it by then; the supervisors poll twice a second.
+CHANGE_LEAD_NS = 1500 * MILLISECOND
+# How long after the change a node may keep its services without a membership: enough to switch and to switch back.
+CHANGE_AWAY_NS = 15 * SECOND
 
 
 def engine_change_until(told_at: int, token_ms: int, stops_ms: int) -> int:
-    """The end of the wait for another node while all change their engine, with signs or without. `told_at`: when this node heard of the
-    change. The other one may begin later, by the lead and a token. `stops_ms` is as for `engine_grace_ms`."""
+    """Return when the wait for another node ends while all nodes change their engine. Signs of life do not matter here.
+
+    `announced_at` is when this node learned of the change. The other node may begin later, by `CHANGE_LEAD_NS` plus a
+    token timeout. `stops_ms` is as for `engine_grace_ms`.
+    """
     own_end = told_at + CHANGE_LEAD_NS + CHANGE_AWAY_NS
     return own_end + CHANGE_LEAD_NS + (token_ms + stops_ms) * MILLISECOND
 
 
 def takeover_delay_until(lost_at: int, word: str, postponing: Iterable[Arbiter]) -> int:
-    """The end of the wait that arbiters of the kinds `delay` and `manual` ask for. `word` is the operator's: "now", "no", or ""."""
+    """Return when the delay ends that arbiters of the kinds `delay` and `manual` impose. `decision` is the operator's:
+    "now", "no" or "".
+    """
     if word == "now":
         return 0
     if word == "no":
@@ -102,33 +127,44 @@ def takeover_delay_until(lost_at: int, word: str, postponing: Iterable[Arbiter])
 
 
 def never_seen_until(started_at: int, dc_deadtime_ms: int) -> int:
-    """The end of the wait for nodes that have not appeared since the cluster started. `started_at`: when the DC's manager started."""
+    """Return when the wait ends for nodes that have not appeared since the cluster started. `started_at` is when the
+    DC's manager started.
+    """
     return started_at + dc_deadtime_ms * MILLISECOND
 
 
-REGAINED_TOKENS = 2  # links that come back together have proved themselves within so many tokens of each other
+# Links that recover together are all confirmed within this many token timeouts of each other.
+REGAINED_TOKENS = 2
 
 
 def quorum_regained_until(regained_at: int, token_ms: int) -> int:
-    """The end of the wait for other separated nodes. Nobody is fenced because its link comes back a moment later than the others."""
+    """Return when the wait for other separated nodes ends, so that no node is fenced because its link recovers a moment
+    later than the others.
+    """
     return regained_at + REGAINED_TOKENS * token_ms * MILLISECOND
 
 
 def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
-    """The end of the wait for a node that left the cluster while services ran on there. `planned_at`: when a graph of this DC first wanted
-    to fence it. Until then the scheduler leaves the node alone. A new DC begins the wait again."""
+    """Return when the wait ends for a node that left the cluster with services running.
+
+    `planned_at` is when a transition graph of this DC first wanted to fence it. Until the wait ends, the scheduler
+    leaves the node alone. A new DC restarts the wait.
+    """
     return planned_at + dc_deadtime_ms * MILLISECOND
 
 
+# A request counts as hung after the longer of `HANGS_MS` and `HANGS_TIMES` times what its device may need.
 HANGS_MS, HANGS_TIMES = (
     15_000,
     2,
-)  # an order hangs after the longer of: this time, and so many times what its device may need
+)
 
 
 def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
-    """The end of the wait for an open order against a former boot, which may yet switch the new boot off. After it the order counts as
-    hanging. The wait also ends with the order's result."""
+    """Return when the wait ends for an open request against an earlier boot, which may still power off the new boot.
+
+    After that the request counts as hung. The wait also ends when the request has a result.
+    """
     return begun_at + (max(HANGS_MS, HANGS_TIMES * device_ms) + max(0, delay_ms)) * MILLISECOND
 
 
@@ -137,30 +173,43 @@ BOOT_RESERVE_NS = 5 * SECOND
 
 
 def late_order_notice_ns(token_ms: int) -> int:
-    """The time after the end of a late order within which the loss of its target is put down to that order."""
+    """Return for how long after the end of a late order a loss of its target is attributed to that order."""
     return NOTICE_NS + NOTICE_TOKENS * token_ms * MILLISECOND
 
 
 def late_order_boot_until(begun_at: int, ended_at: int) -> int:
-    """The end of the wait for a node that a late order has switched off. It booted once while the order was open, so it needs no longer."""
+    """Return when the wait ends for a node that a late order has powered off.
+
+    The node booted once while the order was open, so it needs no longer than that to boot again.
+    """
     return ended_at + (ended_at - begun_at) + BOOT_RESERVE_NS
 
 
 def lapse_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
-    """The expiry of a lost node's promise. It counts from the last instant at which the node could have been renewed: by a member of this
-    partition, or by an arbiter before it granted to this partition. Without fencing the DC then takes the node for off. With fencing this
-    wait delays no device: it is the last way to fence, after all of them."""
+    """Return when a lost node's promise to self-fence expires.
+
+    The wait counts from the last instant at which the promise could have been renewed: by a member of this partition,
+    or by an arbiter before it gave its grant to this partition. Without fencing, the DC then assumes that the node is
+    off. With fencing, this wait delays no device: it is the last fencing method, after all devices.
+    """
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
 
 
 def postponed(takeover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
-    """The nodes of `Situation.postponed`, sorted: those in a takeover delay, an engine restart or an engine change. Every member knows
-    them, so the node that was to run a fence agent for the DC gives up, too, unless it has begun."""
+    """Return the nodes for `Situation.postponed`, sorted: those in a failover delay, an engine restart or an engine
+    change.
+
+    Every member knows them, so a node that was about to run a fence agent for the DC also gives up, unless it has
+    already begun.
+    """
     return tuple(sorted({*takeover_delayed, *engine_awaited}))
 
 
 def holds_back(presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool) -> bool:
-    """Whether the DC neither begins to fence a node nor takes it for off. The last two arguments say whether these waits run."""
+    """Return whether the DC must neither start fencing a node nor assume that it is off.
+
+    The last two arguments say whether the "never seen" and "quorum regained" waits are running.
+    """
     if is_postponed:
         return True
     if presence is Presence.UNSEEN:
@@ -169,6 +218,9 @@ def holds_back(presence: Presence, *, is_postponed: bool, awaits_never_seen: boo
 
 
 def holds_back_request(target: str, postponed_nodes: Collection[str], *, by_operator: bool) -> bool:
-    """Whether a fencing that is wanted does not go into the log yet. One that an operator has asked for waits for no node. The cluster's
-    own also waits for a late order, and for the boot after it."""
+    """Return whether a needed fencing must not be put into the log yet.
+
+    An operator's request is never held back. The cluster's own requests also wait for a late order and for the boot
+    after it, which the caller checks.
+    """
     return not by_operator and target in postponed_nodes

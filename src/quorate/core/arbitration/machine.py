@@ -1,31 +1,40 @@
-"""Arbitration on one node: whom the DC asks and when, what the answers are worth and for how long, what is postponed.
+"""The arbitration state machine of one node: when arbiters are asked, what their answers count for and how long, and
+which failovers are delayed.
 
-Decided here:
+An *arbiter* is a third party. A voting arbiter gives its votes to one partition at a time as a lease, the *grant*. A
+vetoing arbiter may object to a partition. A postponing arbiter delays the failover of a lost node. A *view* is an
+agreed membership, and its *epoch* numbers it. A *lineage* is the epoch of a view that may change the configuration; an
+arbiter records it and rejects older ones.
 
-* Who asks: an arbiter that votes, the DC of the view, for its side, as holder; one that may object, every member for itself: a
-  side is cut off, or unfit, when none of its members has a clear word. What is heard goes into the log (`ArbiterGrant`), so that
-  every member counts the same; a new view begins without.
-* Who holds a grant that is held always (`hold`): while all nodes are here, the member that serves; so after a cut its side
-  has it already, and only has to renew it. Once a node is absent who holds it goes on, and if no member does the DC asks:
-  a service that moves then takes the votes from nobody.
-* When. Of an arbiter that votes the grant is asked for as soon as the members' own votes are not enough, or would not be
-  after the loss of one more member (with `hold` always), and only where it could make them enough: a side that cannot get a
-  majority takes nobody's grant away. It is renewed every `interval_ms`, given back when it is not needed any more and
-  when its holder leaves. An arbiter that may object is asked every `interval_ms`.
-* For how long. A grant counts from the moment of *asking*, by this node's clock, for the lease less the declared drift; the
-  other members count from the moment of applying the entry, less one token, within which a member that hears nothing has
-  lost the view; so with a long token a longer lease is asked for. The word that nothing is against it counts as long. At the
-  end of it the votes are gone, silently.
-* Which lineage an arbiter is told. To acquire a grant, only one that it or a majority has confirmed. A newer one goes with a renewal, so
-  only the holder raises the arbiter's record, and a change that it never heard of outranks nothing there.
-* The moment of thought: how long the right to keep outlives the votes after the loss of a member (`moment_ms`: twice the
-  slowest timeout), once for each loss of quorum.
-* Postponing: when each node was lost, and when people are told of a takeover that waits. How long it waits is in `lost_node_waits`.
+This module decides:
 
-Not decided here: what rights follow (`core/quorum`), how an arbiter is reached (`host/arbiters`).
+* Who asks. The DC asks a voting arbiter for its partition, and becomes the holder. Every member asks a vetoing arbiter
+  for itself; a partition is cut off, or unfit, when none of its members has a `CLEAR` verdict. Answers go into the
+  replicated log (`ArbiterGrant`), so that all members count the same. A new view starts with none.
+* Who holds a permanent grant (`hold`). While all nodes are present, the member that runs the services holds it, so that
+  after a split its partition only has to renew it. Once a node is absent, the current holder keeps it; if no member
+  holds it, the DC asks. A service that moves then costs no partition its votes.
+* When. A grant is requested as soon as the members' own votes are not enough, or would not be after the loss of one
+  more member (with `hold`, always). It is requested only if it could make them enough, so a partition that cannot reach
+  a majority takes no grant from another. It is renewed every `interval_ms`, and released when it is no longer needed or
+  its holder leaves. A vetoing arbiter is asked every `interval_ms`.
+* For how long. A grant is valid from the moment of *asking*, by this node's clock, for the lease minus the declared
+  drift. The other members count from the moment they apply the entry, minus one token timeout, within which a member
+  that receives nothing has lost the view. With a long token timeout, a longer lease is therefore requested. A `CLEAR`
+  verdict is valid equally long. On expiry the votes are gone, without any message.
+* Which lineage an arbiter is sent. A grant is acquired only with a lineage that the arbiter or a majority has
+  confirmed. A newer one is sent with a renewal. So only the holder raises the arbiter's record, and a change that the
+  arbiter never saw outranks nothing there.
+* The grace period: how long a partition may keep its resources without the votes after losing a member (`grace_ms`,
+  twice the longest arbiter timeout). It is given once for each loss of quorum.
+* Postponing: when each node was lost, and when operators are alerted to a delayed failover. The length of the delay is
+  in `lost_node_waits`.
 
-A question of which nothing was heard may still be carried out later. So after a release that was not answered nothing is
-acquired under the same epoch: an arbiter refuses questions with an older one.
+`core/quorum` derives the partition's permissions to run resources and to fence, and `host/arbiters` talks to the
+arbiters.
+
+An unanswered request may still be executed later. So after an unanswered release, nothing is acquired under the same
+epoch: an arbiter rejects requests with an older one.
 """
 
 from __future__ import annotations
@@ -47,19 +56,20 @@ from .lines import POSITIVE, ArbiterLine, ArbiterWord, PendingQuestion, lines_of
 from .lost_node_waits import NEVER
 
 TIMER = "arbitration-next"
-LOOK_EVERY = 5  # intervals between two looks at an arbiter whose word is not needed now
-HEAD_START_NS = 500 * MILLISECOND  # of the side that serves: what two healthy nodes differ by in noticing their loss
-RETRY_NS = 200 * MILLISECOND  # before something is said again that the log lost
-MARGIN_NS = SECOND  # beyond an arbiter's timeout: then its driver is taken to be silent
+LOOK_EVERY = 5  # An arbiter whose verdict is not needed now is polled once in this many intervals.
+# Favors the partition that runs the services; covers how far apart two healthy nodes notice a split.
+HEAD_START_NS = 500 * MILLISECOND
+RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
+MARGIN_NS = SECOND  # An arbiter counts as silent when its driver has not answered this long after its timeout.
 
 
 class LostNode(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that is absent and not settled. `word`: the operator's, "" | "now" | "no". `loss`: which loss of it this is."""
+    """A node that is absent and not known to be stopped."""
 
     name: str
     boot_id: str
-    word: str = ""
-    loss: int = 0
+    word: str = ""  # The operator's failover decision: "now", "no" or "".
+    loss: int = 0  # The sequence number of this loss of the node.
 
     @property
     def boot(self) -> tuple[str, str]:
@@ -67,30 +77,33 @@ class LostNode(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager knows when it computes its situation. `votes`: those of the members that count; `largest`: the most
-    that one of them has; `complete`: every node of the electorate is here with its manager: one in its grace may be lost next,
-    without a moment of thought. `leads`: what the members serve outweighs what the others did. `joining`: who has said hello in this
-    view, and does not hold the state yet. `settled`: absent nodes that are known to run nothing; `holding`: those that left with
-    services."""
+    """The inputs to arbitration, as the manager knows them when it computes its situation."""
 
     synced: bool
     is_dc: bool
-    votes: int
-    largest: int
+    votes: int  # The votes of the members that count.
+    largest: int  # The most votes that one of them has.
+    # Every voting node is present with its manager. A node in its manager grace does not count: it may be lost next,
+    # with no grace period.
     complete: bool
     members: tuple[str, ...]
     lost: tuple[LostNode, ...]
-    leads: bool = True
+    leads: bool = True  # The services of the members outweigh those that the other nodes ran.
+    # Nodes that have announced themselves in this view but do not have the state yet.
     joining: tuple[str, ...] = ()
-    settled: tuple[str, ...] = ()
-    holding: tuple[str, ...] = ()
+    settled: tuple[str, ...] = ()  # Absent nodes that are known to run nothing.
+    holding: tuple[str, ...] = ()  # Absent nodes that left with services running.
 
 
 NO_FACTS = ArbitrationFacts(synced=False, is_dc=False, votes=0, largest=0, complete=False, members=(), lost=())
 
 
 class Arbitration:
-    """Every input returns effects and entries for the log, in order. `version` grows whenever rights may have changed."""
+    """The arbitration state machine.
+
+    Each input method returns effects and log entries, in order. `version` is incremented whenever the partition's
+    permissions may have changed.
+    """
 
     def __init__(
         self,
@@ -105,25 +118,33 @@ class Arbitration:
         all_have: Callable[[int], bool],
         wall: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`place` gives epoch and lineage of this node's configuration, `serves` whether of all members this is the one that
-        serves (exactly one of them, where all have the same state), `all_have` whether every member has received what stands at a
-        place of the view's log, `wall` the time of day in seconds, for people."""
+        """Set up arbitration with these callbacks:
+
+        * `epoch_and_lineage` returns the version of this node's configuration.
+        * `is_active_member` returns whether this is the member that runs the services. That is exactly one member, if
+          all have the same state.
+        * `all_have` returns whether every member has received the entry at an index of the view's log.
+        * `wall_clock` returns the time of day in seconds, for display only.
+        """
         self.node = node
         self.cluster = cluster
         self.arbiters = arbiters
         self.electorate = electorate
+        # During a settings change: the arbiters that only the old settings count.
         self.leaving: frozenset[str] = frozenset()
-        self.coming: dict[str, int] = {}  # name -> votes by the next settings
-        self._second: dict[
-            str, str
-        ] = {}  # name -> another one, under which older members count the next settings' votes (`_tell`)
+        self.coming: dict[str, int] = {}  # During a settings change: name -> votes under the new settings.
+        # Name -> a second name under which older members count the new settings' votes (see `_log_answer`).
+        self._second: dict[str, str] = {}
         self.version = 0
         self.facts = NO_FACTS
-        self.lost_at: dict[tuple[str, str], int] = {}  # (node, boot id) -> BOOTTIME ns at which its loss was agreed
-        self.granted_at = 0  # BOOTTIME ns since when this view has had a grant; before, another side may have had it
+        # (node, boot id) -> when its loss was agreed, in BOOTTIME ns.
+        self.lost_at: dict[tuple[str, str], int] = {}
+        # Since when this view has had a grant, in BOOTTIME ns. Another partition may have had it before.
+        self.granted_at = 0
         self.continuity = Continuity()
-        self.renewal_interval_ns = 0  # a grant on which a promise rests is renewed at least so often; 0: none does
-        self._trusted_lineage: int | None = None  # see `present_lineage`
+        # The longest renewal interval of a grant that a self-fencing promise depends on; 0 if none does.
+        self.renewal_interval_ns = 0
+        self._trusted_lineage: int | None = None  # See `set_lineages`.
         self._durable_lineage = 0
         self._is_quorate = False
         self._token_ns = token_ms * MILLISECOND
@@ -132,16 +153,15 @@ class Arbitration:
         self._all_have = all_have
         self._wall = wall
         self._given = {each.name: each for each in arbiters}
-        self._moved: set[str] = (
-            set()
-        )  # names that stand, or stood, for others than the settings with which this manager began
+        # Names that refer, or referred, to another arbiter than in the settings with which this manager started.
+        self._moved: set[str] = set()
         self._lines = {a.name: ArbiterLine(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
         self._alarmed: set[tuple[str, str]] = set()
         self._key = 0
         self._has_left = False
         self._is_new_view = False
-        self._armed = False  # had quorum: the next loss of a member gives a moment of thought
+        self._armed = False  # The partition had quorum, so the next loss of a member starts a grace period.
         self._grace_until = 0
         self._next_change = 0
         self._counted: tuple[object, ...] = ()
@@ -159,9 +179,12 @@ class Arbitration:
         leaving: frozenset[str] = frozenset(),
         coming: tuple[Arbiter, ...] = (),
     ) -> None:
-        """Other settings were agreed. What an arbiter that stays has said counts on, also by other times. While they are not over,
-        `leaving` are those of `arbiters` that count for the former only, and `coming` are asked, too, for the next only. One that is
-        in both gets other votes, and is asked once, under its present name."""
+        """Apply newly agreed settings. The verdicts of an arbiter that stays remain valid, even if its timeouts change.
+
+        While the change is in progress, `leaving` names those of `arbiters` that count only under the old settings. The
+        arbiters in `coming` are asked too, and count only under the new settings. An arbiter that is in both changes
+        its votes; it is asked once, under its current name.
+        """
         self.arbiters, self.electorate, self.leaving = arbiters, electorate, leaving
         present = {
             each.name: next((other.name for other in arbiters if each.is_one_with(other)), each.name) for each in coming
@@ -179,7 +202,7 @@ class Arbitration:
 
     @property
     def moment_ms(self) -> int:
-        """How long the right to keep may outlive the votes after the loss of a member."""
+        """How long the partition may keep its resources without the votes after it loses a member."""
         return 2 * max((line.arbiter.timeout_ms for line in self._lines.values()), default=0)
 
     @property
@@ -187,8 +210,11 @@ class Arbitration:
         return tuple(self._lines.values())
 
     def standing(self, now: int, leaving: frozenset[str] | None = None, lineage: int | None = None) -> Standing:
-        """What the rights of this side follow from, now. `leaving`: as if these were about to go. `lineage`: only grants count with which
-        the arbiter has recorded it."""
+        """Return the arbiters' combined verdicts, from which the partition's permissions follow.
+
+        With `leaving`, compute them as if these arbiters were about to be removed. With `lineage`, count only grants
+        with which the arbiter has recorded that lineage.
+        """
         leaving = self.leaving if leaving is None else leaving
         thinking = now < self._grace_until
         granted = awaited = going = arriving = 0
@@ -224,17 +250,21 @@ class Arbitration:
 
     @property
     def needed_token(self) -> int:
-        """The token of the grant on which this partition's quorum rests, or 0 if it needs none."""
+        """The fencing token of the grant that this partition's quorum depends on, or 0 if it needs none."""
         tokens = (line.heard.token for line in self._lines.values() if line.votes and line.heard is not None)
         return max(tokens, default=0) if self.facts.votes < self.electorate.needed else 0
 
     @property
     def recorded_epoch(self) -> int:
-        """The highest epoch that an arbiter has made this node adopt, because another partition had asked with it."""
+        """The highest epoch that this node has adopted from an arbiter, because another partition had used it in a
+        request.
+        """
         return max((line.floor for line in self._lines.values()), default=0)
 
     def grant_times(self) -> tuple[list[tuple[int, int, str]], list[tuple[int, int, str]]]:
-        """Return when each grant of this view was asked for, its votes and who asked: by the former settings, and by the next ones."""
+        """Return (request time, votes, holder) for each grant of this view: one list under the old settings and one
+        under the new.
+        """
         before, after = [], []
         for line in self._lines.values():
             if line.votes and line.heard is not None and line.heard.verdict is Verdict.GRANTED:
@@ -244,15 +274,19 @@ class Arbitration:
         return before, after
 
     def may_be_overtaken(self, now: int) -> bool:
-        """Return whether another partition may have had quorum, by an arbiter's grant, since this one had it."""
+        """Return whether another partition may have had quorum through an arbiter's grant since this one last had
+        quorum.
+        """
         return self._shortest_lease_ns > 0 and not self.continuity.holds(self._shortest_lease_ns, now)
 
     def continuity_ms(self, now: int) -> int:
-        """Return for how long a grant to this node's partition would still follow its own quorum."""
+        """Return for how long a grant to this partition would still directly follow its own quorum (see `continuity`)."""
         return self.continuity.remaining_ns(self._shortest_lease_ns, now) // MILLISECOND
 
     def adopt_continuity(self, continuity_ms: int) -> None:
-        """Take over the continuity of the member whose state this view has. It may have seen the view begin one token earlier."""
+        """Adopt the continuity of the member whose state this view uses. That member may have seen the view begin one
+        token timeout earlier.
+        """
         self.continuity.adopt(continuity_ms * MILLISECOND - self._token_ns, self._shortest_lease_ns)
 
     @property
@@ -263,11 +297,13 @@ class Arbitration:
         return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).counted_ms * MILLISECOND
 
     def postponed(self, now: int) -> tuple[str, ...]:
-        """Lost nodes against which nothing may be done yet, sorted."""
+        """Return the lost nodes against which no action may be taken yet, sorted."""
         return tuple(lost.name for lost in self.facts.lost if self.postponed_until(lost) > now)
 
     def ends_itself(self, standing: Standing) -> str:
-        """Which objection, if any, takes this node down at once (option `reboot`)."""
+        """Return the objection that makes this node self-fence at once (arbiter option `reboot`), or "" if there is
+        none.
+        """
         for objection in standing.objections:
             line = self._lines[objection.partition(":")[0]]
             if line.arbiter.switch("reboot"):
@@ -275,12 +311,14 @@ class Arbitration:
         return ""
 
     def pass_time(self, now: int) -> None:
-        """Stop counting what has run out. This comes before anything else at each event."""
+        """Stop counting whatever has expired. Call this first for every event."""
         if now >= self._next_change:
             self._recount(now)
 
     def view_changed(self, now: int) -> list[fx.Effect]:
-        """A new view: nothing that was said to the former one counts. `noted` says whether that had quorum."""
+        """Discard all verdicts of the previous view. Start the grace period if `note_quorum` reported that it had
+        quorum.
+        """
         if self._armed:
             self._armed = False
             self._grace_until = now + self.moment_ms * MILLISECOND
@@ -298,11 +336,12 @@ class Arbitration:
         return self._drain()
 
     def consider(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
-        """The facts may be others than before: ask whom it needs."""
+        """Take in the current facts, and send the requests that they call for."""
         before, self.facts = self.facts, facts
         if facts.synced and self._is_new_view:
             self._is_new_view = False
-            for line in self._lines.values():  # who is here has forgotten what was told to the former view
+            # The members that are present have forgotten the grants of the previous view.
+            for line in self._lines.values():
                 if set(line.told) - {*facts.members, *facts.joining}:
                     line.lost_until = min(line.told_until, now + 2 * self._token_ns)
                 line.told = ()
@@ -320,12 +359,12 @@ class Arbitration:
         return self._drain()
 
     def noted(self, now: int, *, quorate: bool) -> None:
-        """The rights that followed: a side that had quorum is given a moment at its next loss."""
+        """Note whether the partition has quorum. One that had quorum gets a grace period at its next loss of a member."""
         self._armed, self._is_quorate = self._armed or quorate, quorate
         self._note_continuity(now)
 
     def recall(self, *, quorate: bool, exclusive_until: int | None) -> None:
-        """Take over what the former manager of this boot knew."""
+        """Restore what the previous manager process of this boot knew."""
         self._armed, self.continuity.exclusive_until = quorate, exclusive_until
 
     def _note_continuity(self, now: int) -> None:
@@ -340,9 +379,11 @@ class Arbitration:
             self.continuity.note(now, by_nodes=self._is_quorate and self.facts.synced)
 
     def present_lineage(self, trusted: int, durable: int, now: int) -> list[fx.Effect]:
-        """Set the lineages that arbiters are told: `trusted` to acquire a grant, and `durable` (0: as before) to renew it.
+        """Set the lineages that are sent to arbiters: `trusted` to acquire a grant, and `durable` (0: unchanged) to
+        renew it.
 
-        A grant of this node is renewed at once if there is a newer lineage to record."""
+        This node's grant is renewed at once if there is a newer lineage to record.
+        """
         self._trusted_lineage = trusted
         if durable > self._durable_lineage:
             self._durable_lineage = durable
@@ -366,7 +407,10 @@ class Arbitration:
         return self._drain()
 
     def applied(self, entry: entries.ArbiterGrant, now: int, *, mine: bool, index: int) -> list[fx.Effect]:
-        """Take in an arbiter's answer that has come through the log. `index` is its place in the view's log."""
+        """Handle an arbiter's answer that was delivered through the log.
+
+        `mine` is true if this node submitted the entry. `index` is its index in the view's log.
+        """
         line = self._lines.get(entry.arbiter)
         if line is None:
             return []
@@ -410,7 +454,7 @@ class Arbitration:
         return self._drain()
 
     def lost(self, entry: entries.ArbiterGrant, now: int) -> list[fx.Effect]:
-        """The log lost a word of this DC: the arbiter is asked again soon."""
+        """Ask the arbiter again soon, because the log lost the entry with its answer."""
         line = self._lines.get(entry.arbiter)
         if line is not None:
             line.until.pop(entry.key, None)
@@ -425,17 +469,19 @@ class Arbitration:
         return self._drain()
 
     def leave(self, now: int, *, releases: bool = True) -> list[fx.Effect]:
-        """Release this node's leases as it leaves cleanly, so that others need not wait for them to run out. Nothing is asked any more."""
+        """Release this node's leases on a clean shutdown, so that other nodes need not wait for them to expire. No
+        further requests are sent.
+        """
         self._has_left = True
         for line in self._lines.values():
             if line.votes and line.is_holder:
-                if releases and now >= line.lost_until:  # else it runs out by itself
+                if releases and now >= line.lost_until:  # Otherwise the lease is left to expire.
                     self._ask(line, Operation.RELEASE, now)
                 line.is_holder = False
         return self._drain()
 
     def _needs(self, facts: ArbitrationFacts) -> bool:
-        """Whether arbiters' words matter to the members now."""
+        """Return whether the arbiters' verdicts matter to the members now."""
         return facts.synced and (bool(facts.lost) or not facts.complete)
 
     def _wants_grant(self, line: ArbiterLine, now: int) -> bool:
@@ -445,26 +491,32 @@ class Arbitration:
         return former is not None and self._wants_votes(line, former.needed, self._votes_before, now)
 
     def _votes_before(self, line: ArbiterLine) -> int:
-        """An arbiter's votes by the settings that are being left."""
+        """Return an arbiter's votes under the old settings."""
         name = line.arbiter.name
         return 0 if name in self.coming and name not in self.leaving else line.arbiter.weight
 
     def _votes_after(self, line: ArbiterLine) -> int:
+        """Return an arbiter's votes under the new settings."""
         name = line.arbiter.name
         return self.coming.get(name, 0 if name in self.leaving else line.arbiter.weight)
 
     def _wants_votes(self, line: ArbiterLine, needed: int, votes_of: Callable[[ArbiterLine], int], now: int) -> bool:
-        """Whether this side wants an arbiter's votes in one electorate. `votes_of` gives the votes that an arbiter has there."""
+        """Return whether this partition wants an arbiter's votes under one set of settings. `votes_of` returns an
+        arbiter's votes under them.
+        """
         facts = self.facts
         if not votes_of(line) or self._within_reach(line, votes_of, now) < needed:
-            return False  # it would not be enough: leave it to the others
+            return False  # The votes would not be enough, so leave them to another partition.
         return (
             line.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
         )
 
     def _within_reach(self, line: ArbiterLine, votes_of: Callable[[ArbiterLine], int], now: int) -> int:
-        """The votes that this side may come to with this arbiter's: without those that are silent, and without those before it in the
-        file that another side holds. So of two halves with one of two arbiters each, one gives way."""
+        """Return the most votes that this partition can reach with this arbiter's.
+
+        Silent arbiters are left out, and so are arbiters that come earlier in the configuration and are held by another
+        partition. So if two halves hold one of two arbiters each, one half yields.
+        """
         votes, is_before = self.facts.votes, True
         for other in self._lines.values():
             heard, last = other.heard, other.last
@@ -478,16 +530,16 @@ class Arbitration:
         return votes
 
     def _is_asker(self, line: ArbiterLine, now: int) -> bool:
-        """Whether it is for this node to have the grant for its side."""
+        """Return whether this node is the one that should hold the grant for its partition."""
         facts = self.facts
         if not line.arbiter.hold:
             return facts.is_dc
         if facts.complete and facts.votes >= self.electorate.needed:
-            return self._serves()  # nobody needs its votes now: it may change hands
+            return self._serves()  # The votes are not needed now, so the holder may change.
         return (facts.is_dc or line.is_holder) and not self._is_with_another(line, now)
 
     def _is_with_another(self, line: ArbiterLine, now: int) -> bool:
-        """Another member of this side has the grant, and all count it."""
+        """Return whether another member of this partition holds the grant, and all members count it."""
         heard = line.heard
         return heard is not None and heard.counts(now) and heard.holder in self._others
 
@@ -496,7 +548,7 @@ class Arbitration:
         return tuple(name for name in self.facts.members if name != self.node)
 
     def _advance(self, now: int) -> None:
-        """Ask whom is due, and set the timer for what comes next."""
+        """Time out overdue requests, send those that are due, and set the timer."""
         facts = self.facts
         for line in self._lines.values():
             if line.open is not None and now >= line.open.deadline:
@@ -514,7 +566,7 @@ class Arbitration:
         self._set_timer(now)
 
     def _ask_next(self, line: ArbiterLine, now: int) -> None:
-        """The next question to this arbiter, if there is one: `line.next_at` is due."""
+        """Send the next request to this arbiter, if one is needed. `state.next_at` is due."""
         interval = line.arbiter.interval_ms * MILLISECOND
         if not line.votes:
             self._ask(line, Operation.LOOK, now)
@@ -535,10 +587,9 @@ class Arbitration:
             is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed
             line.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
         elif line.is_holder and is_counted:
-            if (
-                line.arbiter.name not in self._second
-            ):  # else it runs out: of two words that take it back one may be lost
-                self._withdraw(line)  # first nobody here counts it any more
+            # A grant with an alias is left to expire: one of its two withdrawal entries might be lost.
+            if line.arbiter.name not in self._second:
+                self._withdraw(line)  # The members must stop counting it before it is released.
             line.next_at = now + RETRY_NS
         elif line.is_holder and not self._is_counted_elsewhere(line, now):
             self._ask(line, Operation.RELEASE, now)
@@ -549,10 +600,13 @@ class Arbitration:
             rest = interval * LOOK_EVERY
             if self.facts.is_dc and (not line.arbiter.hold or line.last is None or now >= line.last_at + rest):
                 self._ask(line, Operation.LOOK, now)
-            line.next_at = now + (interval if line.arbiter.hold else rest)  # the service may come here meanwhile
+            # The services may move to this node in the meantime.
+            line.next_at = now + (interval if line.arbiter.hold else rest)
 
     def _awaits_leaving(self, line: ArbiterLine, now: int) -> bool:
-        """Return whether this arbiter is new, and one that the partition still needs has not accepted the lineage yet."""
+        """Return whether this arbiter is new, and an old one that the partition still needs has not accepted the
+        lineage yet.
+        """
         former = self.electorate.former
         if former is None or self._votes_before(line) or self.facts.votes >= former.needed:
             return False
@@ -584,7 +638,7 @@ class Arbitration:
             party=arbiter if arbiter.name in self._moved else None,
         )
         if operation is Operation.ACQUIRE:
-            line.is_holder = True  # from now on: even if the answer is lost
+            line.is_holder = True  # Assume so from now on, because the answer may be lost.
         elif operation is Operation.RELEASE:
             line.unreleased = question.epoch
             self.continuity.on_release(now)
@@ -592,7 +646,9 @@ class Arbitration:
         self._out.append(fx.AskArbiter(question=question))
 
     def _lineage_for(self, line: ArbiterLine, operation: Operation, now: int) -> int:
-        """Return the lineage for a question. Arbiters record a new one in their order, so two partitions never raise one each."""
+        """Return the lineage to send in a request. Arbiters record a new lineage in configuration order, so two
+        partitions never raise one arbiter each.
+        """
         lineage = self._place()[1]
         if self._trusted_lineage is None or operation not in (Operation.ACQUIRE, Operation.RENEW):
             return lineage
@@ -605,23 +661,26 @@ class Arbitration:
         return min(lineage, max(known, self._durable_lineage) if may_raise else known)
 
     def lease_ms(self, arbiter: Arbiter) -> int:
-        """What is asked for."""
+        """Return the lease duration to request from this arbiter."""
         return arbiter.lease_among(len(self.electorate.names), self._token_ns // MILLISECOND)
 
     def _is_counted_elsewhere(self, line: ArbiterLine, now: int) -> bool:
-        """Whether the grant, were it given to another side now, would count on two: by a member that has not heard yet that it is
-        taken back, or by one that this node has lost and that may not have noticed."""
-        is_void = (
-            bool(line.taken_back_at) and not line.until and self._all_have(line.taken_back_at)
-        )  # none on its way, either
+        """Return whether the grant would count in two partitions if the arbiter gave it to another one now.
+
+        It may still be counted by a member that has not received the withdrawal yet, or by a lost member that has not
+        noticed the loss.
+        """
+        # All members have the withdrawal, and no other grant is on its way through the log.
+        is_void = bool(line.taken_back_at) and not line.until and self._all_have(line.taken_back_at)
         return now < line.lost_until or bool(line.told) and not is_void and now < line.told_until
 
     def _withdraw(self, line: ArbiterLine) -> None:
+        """Log that the members must no longer count this node's grant."""
         entry = entries.ArbiterGrant(arbiter=line.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
         self._out.append(fx.Log(entry=entry))
 
     def _take(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
-        """What an answer changes here, and what of it the others must hear."""
+        """Update the arbiter's state from an answer, and log what the other members need to know."""
         silent = answer.verdict is Verdict.SILENT
         if line.last is None or (line.last.verdict is Verdict.SILENT) != silent:
             code = "arbiter-silent" if silent else "arbiter-answers"
@@ -663,39 +722,49 @@ class Arbitration:
             return
         is_own = answer.verdict is Verdict.HELD and answer.holder == self.node
         if operation is Operation.RENEW and is_own and answer.token != asked.question.token:
+            # An acquire request was executed late: continue with its token.
             line.token, line.next_at = (
                 answer.token,
                 now,
-            )  # a question to acquire was carried out late: go on with its token
+            )
             return
         if answer.verdict is Verdict.GRANTED:
             line.token, line.accepted_lineage = answer.token, max(line.accepted_lineage, asked.question.lineage)
         elif operation is Operation.RENEW and answer.verdict is Verdict.FREE:
-            line.next_at = now  # it has forgotten: ask for it anew
+            line.next_at = now  # The arbiter has forgotten the grant: acquire it again.
         if answer.verdict is Verdict.HELD:
             line.is_holder = False
             if operation is Operation.ACQUIRE and answer.holder in self._others:
-                # no word against this side: who has it tells so, or gives it back
+                # This is no verdict against the partition: the member that holds the grant will log it or release it.
                 line.next_at = min(line.next_at, now + line.arbiter.interval_ms * MILLISECOND // 2)
                 return
         if may_tell:
             self._tell(line, asked, answer, now)
 
     def _is_own_record(self, question: Question, answer: ArbiterAnswer) -> bool:
-        """Return whether the arbiter refuses because of a lineage that a member gave it in a renewal whose answer was lost."""
+        """Return whether the arbiter rejects the request because of a lineage that a member sent in a renewal whose
+        answer was lost.
+        """
         return question.lineage < answer.lineage <= self._place()[1] and answer.holder in self.facts.members
 
     def _refused_as_stale(self, line: ArbiterLine, question: Question, answer: ArbiterAnswer, now: int) -> None:
-        """Within one lineage a number that is merely too low is raised to the one recorded, which proves that this is no late
-        question. A newer lineage means that somebody has changed the configuration since: only who has that may go on."""
+        """Handle a request that the arbiter rejected as stale.
+
+        Within the same lineage, an epoch that is too low is raised to the recorded one, which proves that the retry is
+        not a delayed request. A newer lineage means that another partition has changed the configuration since, and
+        only a node with that configuration may proceed.
+        """
         if answer.lineage == question.lineage and answer.epoch > question.epoch:
             line.floor = answer.epoch
             line.next_at = now
         line.is_holder = False
 
     def _may_tell(self, line: ArbiterLine, answer: ArbiterAnswer, now: int) -> bool:
-        """A grant is told by who is to have it; a refusal also by whose grant the members still count, and by nobody while they
-        count another member's."""
+        """Return whether this node may put the answer into the log.
+
+        A grant is logged by the node that should hold it. A refusal is also logged by the node whose grant the members
+        still count. No refusal is logged while they count another member's grant.
+        """
         if not self.facts.synced:
             return False
         if answer.verdict is Verdict.GRANTED:
@@ -706,7 +775,7 @@ class Arbitration:
         return is_counted or self._is_asker(line, now)
 
     def _tell(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
-        """Into the log: what is news, and what must be renewed because members count on it."""
+        """Put an answer into the log if it is new, or if it renews a verdict that the members rely on."""
         heard = line.heard if line.votes else line.words.get(self.node)
         if heard is not None and heard.verdict is answer.verdict:
             if answer.verdict not in POSITIVE or (not line.votes and not self._needs(self.facts)):
@@ -715,12 +784,11 @@ class Arbitration:
         until = asked.asked_at + msgspec.structs.replace(line.arbiter, lease_ms=lease_ms).counted_ms * MILLISECOND
         if answer.verdict in POSITIVE:
             if lease_ms < self.lease_ms(line.arbiter):
-                line.next_at = (
-                    now  # the token has grown since: what the others have heard before counts longer than this would
-                )
+                # The token timeout has grown since the request, so the members' previous grant outlasts this one.
+                line.next_at = now
                 return
             if until <= now:
-                return  # it took so long that nothing is left of it
+                return  # The answer took so long that it has already expired.
             line.until[asked.question.key] = until
             if line.votes:
                 line.told, line.told_until = self._others, until
@@ -735,17 +803,18 @@ class Arbitration:
             lineage=asked.question.lineage if answer.verdict is Verdict.GRANTED else 0,
             unsettles=self._unsettled_by(line, answer.token, now) if answer.verdict is Verdict.GRANTED else (),
         )
-        if second := self._second.get(
-            word.arbiter
-        ):  # members of rule 7 and before count one that gets other votes under two names
+        # Members with version 7 or older of the log rules count an arbiter whose votes change under two names.
+        if second := self._second.get(word.arbiter):
             self._out.append(fx.Log(entry=msgspec.structs.replace(word, arbiter=second)))
         self._out.append(fx.Log(entry=word))
 
     def _unsettled_by(self, line: ArbiterLine, token: int, now: int) -> tuple[str, ...]:
-        """Return the absent nodes that may have had this grant since they were settled.
+        """Return the absent nodes that may have held this grant since they were known to be stopped.
 
-        The same token, or the next, shows that nobody had it. A node that left with services is suspected only if the token has jumped:
-        after a restart of the whole cluster nothing is known, and it would be fenced for that."""
+        The same fencing token, or the next one, shows that no other node held it. A node that left with services
+        running is suspected only if the token has jumped. After a restart of the whole cluster no earlier token is
+        known, and the node would otherwise be fenced for that.
+        """
         is_only_voter = sum(other.votes for other in self._lines.values()) == 1
         if not self.may_be_overtaken(now) or (
             is_only_voter and line.counted_token and 0 <= token - line.counted_token <= 1
@@ -754,12 +823,14 @@ class Arbitration:
         return (*self.facts.settled, *(self.facts.holding if line.counted_token else ()))
 
     def postponed_until(self, lost: LostNode) -> int:
+        """Return when the failover delay for a lost node ends, in BOOTTIME ns."""
         return waits.takeover_delay_until(self.lost_at.get(lost.boot, 0), lost.word, self._postponing)
 
     def _alarm(self, now: int) -> None:
-        """People are told of a lost node once, by the DC, when it is time; and when it is decided."""
+        """On the DC, alert operators once when a delayed failover reaches its alarm time, and again when it is decided."""
         if self.facts.synced and not self.facts.is_dc:
-            self._alarmed.clear()  # another asks now; should this node be DC again, nobody is asked any more
+            # Another DC alerts now. If this node becomes DC again, its old alerts no longer apply.
+            self._alarmed.clear()
             return
         waiting = {lost.boot: self.postponed_until(lost) > now for lost in self.facts.lost}
         for lost in self.facts.lost:
@@ -785,7 +856,7 @@ class Arbitration:
                 )
 
     def _instants(self, now: int) -> list[int]:
-        """What lies ahead by which rights may change."""
+        """Return the future times at which the partition's permissions may change."""
         ahead = [line.heard.until for line in self._lines.values() if line.heard is not None and line.heard.counts(now)]
         if self._grace_until > now:
             ahead.append(self._grace_until)
@@ -793,6 +864,7 @@ class Arbitration:
         return ahead
 
     def _recount(self, now: int) -> None:
+        """Recompute the status and the postponed nodes, and increment `version` if they have changed."""
         counted = (self.standing(now), self.postponed(now))
         if counted != self._counted:
             self._counted = counted

@@ -1,4 +1,4 @@
-"""The decision table: what follows for a side that has lost a node, generated from the functions that decide.
+"""Generates the decision table that shows what a partition does after it has lost a node.
 
 Nothing here decides. `decisions` runs through every combination of members and arbiters' words and asks `core/quorum` what
 rights follow; `quorate arbiters --table` prints it (`cli/arbiters`), and tests look through all of it.
@@ -24,18 +24,17 @@ WORDS = {
 
 
 class Decision(msgspec.Struct, frozen=True, kw_only=True):
-    """`members` of this side; all others are lost, and `settled` once they are fenced. `words`: one for each arbiter that
-    votes or objects. `thinking`: within the moment of thought (then silence is no word yet)."""
+    """One row of the table."""
 
-    members: tuple[str, ...]
-    words: tuple[tuple[str, str], ...]
-    thinking: bool
-    lost: Rights
-    settled: Rights
+    members: tuple[str, ...]  # The members of this partition. All other nodes are lost.
+    words: tuple[tuple[str, str], ...]  # (arbiter name, verdict) for each arbiter that votes or may veto.
+    thinking: bool  # Within the grace period after the loss, in which silence is not a verdict yet.
+    lost: Rights  # The partition's permissions while the other nodes are lost.
+    settled: Rights  # Its permissions once they are fenced.
 
     @property
     def outcome(self) -> Sentence:
-        """What this side does."""
+        """A message that says what this partition does."""
         if self.lost.deliberating:
             return say("decisions.deliberates")
         if self.lost.fence:
@@ -44,7 +43,7 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def standing_of(arbiters: Sequence[Arbiter], words: Sequence[str], thinking: bool) -> Standing:
-    """The standing that follows from one word of each arbiter that votes or objects, in their order."""
+    """Return the combined status that follows from one verdict per voting or vetoing arbiter, in their order."""
     granted = awaited = 0
     objections: list[str] = []
     unheard: list[str] = []
@@ -62,6 +61,7 @@ def standing_of(arbiters: Sequence[Arbiter], words: Sequence[str], thinking: boo
 
 
 def speaking(arbiters: Sequence[Arbiter]) -> tuple[Arbiter, ...]:
+    """Return the arbiters that vote or may veto, leaving out those that only delay a failover."""
     return tuple(arbiter for arbiter in arbiters if arbiter.nature is not Nature.POSTPONE)
 
 
@@ -74,7 +74,9 @@ def decide(
     policy: str = "stop",
     thinking: bool = False,
 ) -> Decision:
-    """One row. The configuration can be written once the absent are settled, as for a side without a majority of disks."""
+    """Compute one row. The configuration counts as writable once the absent nodes are fenced, even in a partition
+    without a majority of the nodes.
+    """
     standing = standing_of(arbiters, words, thinking)
 
     def granted(others: Presence) -> Rights:
@@ -100,8 +102,11 @@ def decide(
 
 
 def decisions(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> Iterator[Decision]:
-    """Every side that is not complete, with every word of every arbiter; of sides of one size and weight only the first, and
-    those with the tie-breaking node by themselves."""
+    """Yield a row for every incomplete partition and every combination of verdicts.
+
+    Of partitions with the same number of votes only the first is used, except that those with and without the
+    tie-breaker node are kept apart.
+    """
     names = list(electorate.votes)
     choices = [WORDS[arbiter.nature] for arbiter in speaking(arbiters)]
     seen: set[tuple[int, bool]] = set()

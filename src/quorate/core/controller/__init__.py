@@ -1,4 +1,6 @@
-"""The controller: on the DC, schedules when something relevant has changed and carries the transition graph out."""
+"""The controller: on the DC, it runs the scheduler when something relevant has changed, and executes the transition
+graph.
+"""
 
 from .machine import Controller
 

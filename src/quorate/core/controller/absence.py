@@ -1,8 +1,12 @@
-"""Absent nodes: until when the DC does nothing against them, and when they are taken for off without fencing.
+"""How long the DC waits before it acts against absent nodes, and when they count as stopped without fencing.
 
-Decided here: when four waits of `arbitration/lost_node_waits` begin: for nodes never seen, after a regained quorum, for a manager that is
-gone, and for a node that left with services; which lost nodes are spared for now. Without fencing an absent node is taken for off when its
-promise has expired. In a cluster that has no promises, `stonith-enabled=false` is all there is, and each use of it is reported.
+This module starts four of the waits in `arbitration/lost_node_waits`: for nodes never seen, after quorum is regained,
+for a manager that has exited, and for a node that left with running services. It also decides which lost nodes are
+"spared", which means that their fencing is held back for now.
+
+Without fencing, an absent node "lapses" (counts as stopped) when its promise has expired. A promise is a node's
+guarantee to self-fence within a known time. In a cluster without promises, only `stonith-enabled=false` justifies a
+lapse, and each such lapse is reported.
 """
 
 from __future__ import annotations
@@ -28,20 +32,18 @@ RETURN_TIMER = "controller-return"
 
 
 class Absence:
-    """Decides how long the DC waits for absent nodes, and when they count as off without fencing. `began` is the start of this manager, in
-    ns. `awaits_lapse` says that an absent node is still waited for before it is taken for off."""
+    """The DC's waits for absent nodes, and its decision on when they count as stopped without fencing."""
 
     def __init__(self, token_ms: int, out: fx.Effects) -> None:
         self.token_ms = token_ms
         self._out = out
-        self.began: int | None = None
-        self.awaits_lapse = False
-        self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) whose PeerLapsed is on its way
-        self._spared: frozenset[str] = (
-            frozenset()
-        )  # lost nodes of which the scheduler was told last that they may come back
-        self._could_fence = True  # when the members were agreed on last
-        self._gained_at: int | None = None  # ns at which this side got the right to fence
+        self.began: int | None = None  # when this manager started, in ns
+        self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
+        self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) whose PeerLapsed entry is in flight
+        # The lost nodes that were last shown to the scheduler as possibly coming back.
+        self._spared: frozenset[str] = frozenset()
+        self._could_fence = True  # as of the last agreed membership
+        self._gained_at: int | None = None  # when this partition got permission to fence, in ns
         self._patience_set = 0
 
     def situation_changed(self, situation: ev.Situation, now: int) -> None:
@@ -54,7 +56,7 @@ class Absence:
             self._could_fence = situation.rights.fence
 
     def begin(self) -> None:
-        """Start afresh, because this node has become DC."""
+        """Reset the state, because this node has become DC."""
         self._lapsing.clear()
         self._patience_set = 0
 
@@ -62,14 +64,16 @@ class Absence:
         self._lapsing.clear()
 
     def is_patient(self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState) -> bool:
-        """Nodes never seen are given `dc-deadtime` from this manager's start to appear."""
+        """Return whether nodes never seen are still waited for. They get `dc-deadtime` from this manager's start to
+        appear.
+        """
         if self.began is None:
             return False
         unseen = any(state.presence(name) is Presence.UNSEEN for name in situation.absent)
         return unseen and now < self._patience_end(options)
 
     def await_patience(self, options: ClusterOptions) -> None:
-        """Look again when it is over."""
+        """Set a timer for the end of `dc-deadtime`."""
         if self._patience_set != self._patience_end(options):
             self._patience_set = self._patience_end(options)
             self._out.set_timer(PATIENCE_TIMER, self._patience_set)
@@ -80,7 +84,9 @@ class Absence:
     def is_held_back(
         self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, patient: bool
     ) -> bool:
-        """Whether nothing may be done against this absent node yet. `patient`: what `is_patient` says."""
+        """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
+        `is_within_deadtime`.
+        """
         has_regained = self._gained_at is not None and now < waits.quorum_regained_until(self._gained_at, self.token_ms)
         return not situation.rights.fence or waits.holds_back(
             state.presence(node),
@@ -90,17 +96,21 @@ class Absence:
         )
 
     def spare(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
-        """The scheduler is told of these now."""
+        """Return the nodes that are spared now, and record that the scheduler is being shown them."""
         self._spared = self._now_spared(situation, now, state)
         return self._spared
 
     def no_longer_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+        """Remove and return the nodes that the scheduler saw as spared and that are no longer spared."""
         over = self._spared and self._spared - self._now_spared(situation, now, state)
         self._spared -= over
         return over
 
     def _now_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
-        """Lost nodes whose fencing is held back, and asked for by nobody else. What would only follow from it is not begun either."""
+        """Return the lost nodes whose fencing is held back and has not been requested otherwise.
+
+        Actions that would only follow from that fencing are not started either.
+        """
         lost = {name for name in situation.absent if state.presence(name) is Presence.LOST}
         held_back = {name for name in lost if self.is_held_back(name, situation, now, state, patient=False)}
         held_back |= lost & {*situation.unproven} if situation.rights.fence else set()
@@ -108,13 +118,13 @@ class Absence:
 
     @property
     def is_lapsing(self) -> bool:
-        """Word that a node is off is on its way."""
+        """Whether an entry that declares a node stopped is in flight."""
         return bool(self._lapsing)
 
     def lapse(
         self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState, patient: bool
     ) -> None:
-        """Take for off who may be."""
+        """Log a `PeerLapsed` entry for each absent node that may now count as stopped without fencing."""
         self.awaits_lapse = False
         if not situation.absent or not situation.rights.fence or options.stonith_enabled:
             return
@@ -123,7 +133,7 @@ class Absence:
             if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN):
                 continue
             if name in situation.unproven:
-                continue  # it is spared, and the other nodes go on with what they have
+                continue  # it is spared, and the other nodes keep running what they have
             if self.is_held_back(name, situation, now, state, patient=patient):
                 self.awaits_lapse = True
                 continue
@@ -136,10 +146,11 @@ class Absence:
                 self._out.set_timer(LAPSE_TIMER, lapsed_at)
                 continue
             if lapsed_at is None and situation.presumed_off is not None and name not in situation.presumed_off:
-                self.awaits_lapse = True  # the next situation says what this node has promised
+                self.awaits_lapse = True  # the next Situation event will say what this node has promised
                 continue
             self._lapsing.add(owed)
-            if lapsed_at is not None:  # that node ends itself in time: time is proof enough, and no bare word
+            # the node self-fences in time, so this is proof and not a mere assumption
+            if lapsed_at is not None:
                 self._out.report("warning", "right-lapsed", node=name)
             else:
                 self._out.report("warning", "fencing-disabled", node=name, option="stonith-enabled=false")
@@ -147,23 +158,25 @@ class Absence:
             self._out.log(entries.PeerLapsed(node=name, boot_id=record.boot_id, cause=cause))
 
     def told(self, entry: entries.PeerLapsed) -> None:
-        """The log has it, or has lost it."""
+        """Stop tracking a `PeerLapsed` entry, because it was applied or lost."""
         self._lapsing.discard((entry.node, entry.boot_id))
 
 
-# Nodes whose manager is gone while they are up: how long nothing is done about them.
-# Every node counts this grace, so that a change of DC does not prolong it.
+# When a node is up but its manager has exited, nothing is done about it for a grace period. Every node times this
+# period, so that a change of DC does not prolong it.
 
 
 GRACE_TIMER = "controller-grace:"
 
 
 class ManagerGrace:
+    """The grace periods of the nodes that are up without a manager."""
+
     def __init__(self, grace_ms: int, out: fx.Effects) -> None:
         self._grace_ms = grace_ms
         self._out = out
         self._since: dict[str, int] = {}
-        self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) whose ManagerLapsed is on its way
+        self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) whose ManagerLapsed entry is in flight
 
     def situation_changed(self, situation: ev.Situation, now: int) -> None:
         if not situation.synced:
@@ -178,7 +191,7 @@ class ManagerGrace:
                 self._out.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
 
     def lapse(self, now: int, state: ReplicatedState) -> None:
-        """Log which managers have been gone for longer than their grace. The DC does this."""
+        """Log a `ManagerLapsed` entry for each manager whose grace period has expired. Only the DC calls this."""
         for name, since in sorted(self._since.items()):
             if now < waits.manager_grace_until(since, self._grace_ms):
                 continue
@@ -197,20 +210,27 @@ class ManagerGrace:
         self._lapsed.clear()
 
 
-# Who left the cluster while services ran there is given `dc-deadtime` to come back before it is fenced for them.
-# The services are managed again, and the node is still away: somebody gives it up, or its new software is just starting and the command
-# came a little early. Nothing is urgent: what ran there runs on. Meanwhile it is left alone, and everything else goes on. Whoever wants
-# the node to be fenced at once asks for that.
+# A node that left the cluster while services ran on it gets `dc-deadtime` to come back before it is fenced because of
+# them. This happens when the services are managed again while the node is still offline: either the operator is giving
+# the node up, or its new software is just starting and the command came a little early. Nothing is urgent, because the
+# services keep running. Meanwhile the node is left alone and everything else continues. An operator who wants it fenced
+# at once can request that.
 
 
 class RejoinWait:
-    """Keeps the deadlines by which nodes that left with running services must be back. They belong to this DC: another one counts anew."""
+    """The deadlines by which nodes that left with running services must be back. They are local to this DC; a new DC
+    starts them again.
+    """
 
     def __init__(self) -> None:
-        self._until: dict[str, int] = {}  # ns, by node; what is over stays while the node should be fenced
+        # ns, by node; an expired deadline stays while the node should be fenced
+        self._until: dict[str, int] = {}
 
     def begin(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
-        """Nodes that the graph would fence, and whose time begins now: it is to be made anew without that."""
+        """Start the wait for each such node that the graph would fence, and return the nodes whose wait starts now.
+
+        If there are any, the graph must be computed again without fencing them.
+        """
         away = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
         if not away:
             self._until.clear()
@@ -232,7 +252,9 @@ class RejoinWait:
         return min(at for at in self._until.values() if now < at)
 
     def shown(self, cib: Cib, now: int, lost: Collection[str] = ()) -> Cib:
-        """What the scheduler is to see. `lost`: nodes that were lost, and whose fencing is held back."""
+        """Return the CIB for the scheduler, with the awaited nodes marked. `lost` has the lost nodes whose fencing is
+        held back.
+        """
         awaited = {node for node, at in self._until.items() if now < at} | {*lost}
         if not awaited:
             return cib

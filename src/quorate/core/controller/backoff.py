@@ -1,15 +1,20 @@
-"""What comes again and again at once is slowed down, whatever the reason: by node, resource and operation, so that nothing else waits.
+"""Exponential backoff for actions that repeat in quick succession, whatever the reason.
 
-Some things lead to the same plan as before: a service that dies as soon as it runs, an agent that does not do what it says, a node that
-refuses. Each is tried a few times at full speed, then with pauses that grow up to a bound. What ends something is never held up.
+Some problems lead to the same transition again and again: a service that dies as soon as it starts, an agent that does
+not do what it reports, a node that refuses an action. Such an action is tried a few times at full speed, and then with
+pauses that grow up to a limit. Attempts are counted by node, resource and operation, so that nothing else has to wait.
+Actions that stop something are never delayed.
 
-What runs once is counted over all nodes, too: else it would go from one to the next at full speed. Still its first try on a node waits
-for nothing. The number of a clone's instance is dealt anew by each plan, so that an instance wanders without any reason of its own.
+A resource that runs on only one node is also counted across all nodes, because it would otherwise move from node to
+node at full speed. Its first attempt on each node is still not delayed. Each scheduler run assigns the numbers of clone
+instances again, so an instance can move for no reason of its own.
 
-A change of the configuration may have mended anything: each is tried once at once, and counted on. An agent that writes to the
-configuration while it runs has mended nothing of its own. A cleanup is about what it names: that is tried as if for the first time.
+A configuration change may have fixed anything, so each action is then tried once immediately, and the count continues.
+This does not apply to a resource whose own agent may have written the change while it ran. A cleanup resets the counts
+of the resources and nodes that it names.
 
-Every node counts what stands in the log, so that a new DC goes on with the pauses, and each can say what is slowed down.
+Every node counts the entries of the replicated log, so that a new DC continues the pauses and any node can show what is
+delayed.
 """
 
 from __future__ import annotations
@@ -26,29 +31,29 @@ from quorate.model.sentences import Sentence, say
 
 from .transition import integer
 
-FREE = 4  # so often at full speed on one node; an instance with a number: on all together
-FREE_ANYWHERE = 16  # any other that runs once, on all nodes together
-PAUSE_NS = SECOND  # the first one; each further try doubles it
+FREE = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
+FREE_ANYWHERE = 16  # for any other resource that runs on only one node, on all nodes together
+PAUSE_NS = SECOND  # the first pause; each further attempt doubles it
 PAUSE_NS_MAX = 60 * SECOND
-QUIET_NS = 10 * SECOND  # what was not asked for during so long, its pause aside, is new again
+QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
 HABITS_MAX = 10_000
 
 Place = tuple[str, str, str, int]  # node, resource, operation, interval in ms
-ANYWHERE = ""  # in place of the node
+ANYWHERE = ""  # the node in a key that counts across all nodes
 _NEVER_HELD = ENDING | {"notify", "cancel"}
-_ARRIVES = ("start", "migrate_to")  # with these a resource comes to a node; it is looked for on all of them at once
+# these bring a resource to a node; probes, in contrast, run on all nodes at once
+_ARRIVES = ("start", "migrate_to")
 
 
 class Habit(msgspec.Struct):
-    """The record of an action that repeats, and of the pause before its next try. `times` counts the tries in a row. `first`, `last` and
-    `until` are in ns. `told`: people know of it. `spared`: the next try waits for nothing."""
+    """The record of an action that repeats, and of the pause before its next attempt."""
 
-    times: int = 0
-    first: int = 0
-    last: int = 0
-    until: int = 0
-    told: bool = False
-    spared: bool = False
+    times: int = 0  # consecutive attempts
+    first: int = 0  # time of the first attempt, in ns
+    last: int = 0  # time of the last attempt, in ns
+    until: int = 0  # end of the pause, in ns
+    told: bool = False  # whether the repetition has been reported
+    spared: bool = False  # whether the next attempt skips the pause
 
     def holds(self, now: int) -> bool:
         return self.until > now and not self.spared
@@ -60,7 +65,9 @@ def place_of(action: Action) -> Place:
 
 
 class Backoff:
-    """`tell` is called once for each habit that costs a pause."""
+    """The attempt counts and pauses of all actions. `report` is called once for each series of attempts that causes a
+    pause.
+    """
 
     def __init__(self, tell: Callable[[Action, int], None]) -> None:
         self._tell = tell
@@ -68,24 +75,27 @@ class Backoff:
         self._refused: dict[Place, Habit] = {}
 
     def spare(self, own: Collection[str] = ()) -> None:
-        """The configuration has changed: all is tried once at once. `own`: resources whose agents may have done it themselves."""
+        """Let each action be tried once immediately, because the configuration has changed.
+
+        The resources in `own` are excepted, because their agents may have made the change themselves.
+        """
         for habits in (self._habits, self._refused):
             for place, habit in habits.items():
                 habit.spared = habit.spared or place[1] not in own
 
     def forget(self, cleared: HistoryCleared) -> None:
-        """Somebody wants to see it tried."""
+        """Reset the counts that a cleanup names, because the operator wants those actions tried again."""
         for habits in (self._habits, self._refused):
             for place in list(habits):
                 if cleared.concerns(place[1]) and place[0] in (ANYWHERE, cleared.node or place[0]):
                     del habits[place]
 
     def forget_refusals(self) -> None:
-        """Members or rights have changed."""
+        """Forget the refused actions, because the membership or the partition's permissions have changed."""
         self._refused.clear()
 
     def until(self, action: Action, now: int) -> int:
-        """The time at which the action may begin; 0 if it may at once."""
+        """Return the time at which the action may start, or 0 if it may start now."""
         if (
             action.operation in _NEVER_HELD
             or action.kind is not ActionKind.RESOURCE
@@ -106,7 +116,7 @@ class Backoff:
         return longest.until
 
     def _habits_of(self, place: Place) -> Iterator[Habit]:
-        """What may hold it up there."""
+        """Yield the records that can delay the action with this key."""
         here, anywhere = self._habits.get(place), self._habits.get((ANYWHERE, *place[1:]))
         if here is not None:
             yield here
@@ -120,7 +130,7 @@ class Backoff:
             self.begins((ANYWHERE, *place[1:]), now)
 
     def begins(self, place: Place, now: int) -> None:
-        """Set the pause before the next time."""
+        """Count an attempt, and set the pause before the next one."""
         habit = self._habits.get(place)
         if habit is None or now > max(habit.last, habit.until) + QUIET_NS:
             if len(self._habits) >= HABITS_MAX:
@@ -133,7 +143,7 @@ class Backoff:
             habit.until = now + _pause(habit.times - _free(place))
 
     def slowed_down(self, now: int) -> list[Sentence]:
-        """A sentence for each action that is slowed down, for whoever looks at the cluster."""
+        """Return a localized message for each delayed action, for the cluster status."""
         slow = {
             place: habit.times
             for place, habit in sorted(self._habits.items())
@@ -153,7 +163,7 @@ class Backoff:
         ]
 
     def refuse(self, asked: ActionResult, now: int) -> None:
-        """Note that an action was not carried out, for a reason that may last. It is not tried a second time at full speed."""
+        """Record that an action was refused, for a reason that may last. Even its second attempt is delayed."""
         place = (asked.node, asked.resource, asked.operation, asked.interval_ms)
         self._habits.pop(place, None)
         if (anywhere := self._habits.get((ANYWHERE, *place[1:]))) is not None:
@@ -165,7 +175,9 @@ class Backoff:
 
 
 def _runs_once(meta: Mapping[str, str]) -> bool:
-    """Instances of a clone that are alike run on many nodes by one name."""
+    """Return whether the resource runs on only one node. The instances of an anonymous clone run on many nodes under
+    one name.
+    """
     return "clone" not in meta or meta.get("globally_unique") == "true"
 
 

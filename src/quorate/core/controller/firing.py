@@ -1,7 +1,11 @@
-"""Carrying a transition out: which of its actions may begin now, and how each is asked for.
+"""Execution of a transition: which of its actions may start now, and how each is requested. The controller uses this on
+the DC.
 
-Decided here: what is held up, by a fencing that may not begin yet, by an executor that is not here, by a pause, or by something under way
-with the same resource; and what is adopted instead of asked for again. The order of the actions is the transition's.
+An action can be held up by fencing that may not start yet, by an executor that is offline, by a backoff pause, or by
+another operation in flight on the same resource. An action that is already in flight is "adopted": the transition waits
+for its result instead of requesting it again. The transition itself determines the order of the actions.
+
+A node "lapses" when it counts as stopped without having been fenced.
 """
 
 from __future__ import annotations
@@ -29,11 +33,12 @@ from .backoff import Backoff, place_of
 from .requests import action_request, operation_identity
 from .transition import Flight, Transition, executor_of, fence_action, is_fencing
 
-# Notifications that no graph has any more: of what ended under a former DC, or in a transition that was given up.
-# They are asked for before anything else of the new transition, so each instance hears of the past before it is told to act.
+# Some post-notifications are no longer in any graph, because their operation finished under an earlier DC or in an
+# aborted transition. They are requested before anything else in the new transition, so that each instance learns about
+# the past before it has to act.
 
 
-FIRST_ACTION = 1_000_000  # the number in the key: graphs stay below
+FIRST_ACTION = 1_000_000  # action number in the transition key; the numbers in graphs stay below it
 
 
 def belated(
@@ -43,9 +48,12 @@ def belated(
     serves: Callable[[str], str],
     tail: str,
 ) -> Iterator[ActionRequest]:
-    """The requests for notifications that are owed and that no graph has. `told_by_graph` has the keys of operations whose news the graph
-    carries itself. `serves` says which manager executes what is for a node; "" if it is out of reach. `tail` is the end of a transition
-    key."""
+    """Yield the requests for the notifications that are still owed and are not in any graph.
+
+    `notified_by_graph` has the keys of the operations for which the graph sends the notifications itself.
+    `executor_for` returns the node whose manager executes the actions for a node, or "" if that node is unreachable.
+    `key_suffix` is the end of a transition key.
+    """
     number = FIRST_ACTION
     for _, notice in sorted(owed.items()):
         about = notice.request
@@ -73,9 +81,9 @@ def belated(
             )
 
 
-# What was under way when a graph was made, and what becomes of it in the new transition.
-# Decided here: which request of before an action of the graph is. The scheduler has marked what it has seen under way in the status; what
-# the status does not show (notifications, monitors, what is not to be shown) is recognised by what it does.
+# The following functions match the actions of a new graph with the requests that were in flight when it was computed.
+# The scheduler marks the actions that it saw pending in the status section. Operations that the status does not show
+# (notifications, monitors, and those that are not to be shown) are matched by what they do.
 
 
 _ENDS = ("migrate_source", "migrate_target")
@@ -83,7 +91,9 @@ Identity = tuple[object, ...]
 
 
 def identity(request: ActionRequest) -> Identity:
-    """What makes two requests the same operation: of a migration also where to, of a notification also what it tells."""
+    """Return what makes two requests the same operation. This includes a migration's source and target, and a
+    notification's content.
+    """
     meta = request.meta
     if request.operation == "notify":
         told = tuple(sorted(item for item in meta.items() if item[0].startswith("notify_")))
@@ -97,8 +107,11 @@ def adoptable(pending: Mapping[str, ActionRequest]) -> dict[Identity, ActionRequ
 
 
 def take_over(transition: Transition, pending: Mapping[str, ActionRequest], ended: frozenset[str]) -> bool:
-    """Begin a transition with what is under way. `ended`: keys of what has come to its expected end since the graph was asked
-    for. Returns whether the graph knows of all that has ended so."""
+    """Adopt the operations in flight into a new transition.
+
+    `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
+    whether the graph knows about all of them.
+    """
     known: set[str] = set()
     for action in transition.in_flight():
         key = action.under_way
@@ -123,17 +136,17 @@ PAUSE_TIMER = "controller-pause"
 
 
 class Firing:
-    """Begins the actions of a transition as soon as they may begin. `in_transit` has the keys of actions that were given to the log and
-    have no place in it yet."""
+    """The part of the controller that starts the actions of a transition as soon as they may start."""
 
     def __init__(self, fencer: Fencer, absence: Absence, backoff: Backoff, out: fx.Effects) -> None:
         self._fencer = fencer
         self._absence = absence
         self._backoff = backoff
         self._out = out
+        # keys of the actions that were submitted to the log and are not applied yet
         self.in_transit: set[str] = set()
-        self.pause_at = 0  # ns for which the pauses' timer is set, 0: not set
-        self.cleared_at = -1  # epoch of the configuration when somebody last cleared a history; -1: not known
+        self.pause_at = 0  # when the pause timer fires, in ns; 0 if it is not set
+        self.cleared_at = -1  # configuration epoch at the last cleanup; -1 if unknown
         self._adoptable: dict[Identity, entries.ActionRequest] = {}
 
     def forget(self) -> None:
@@ -143,8 +156,11 @@ class Firing:
     def begin(
         self, transition: Transition, situation: ev.Situation, state: ReplicatedState, ended: frozenset[str]
     ) -> bool:
-        """Take over what is under way, and tell what is owed. `ended`: keys of what has come to its expected end since the graph was
-        asked for. Whether the graph knows of all that."""
+        """Adopt the operations in flight, and request the overdue notifications.
+
+        `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
+        whether the graph knows about all of them.
+        """
         self._adoptable = adoptable(state.pending)
         knows_all = take_over(transition, state.pending, ended)
         told = {action.under_way for action in transition.in_flight()}
@@ -158,6 +174,10 @@ class Firing:
     def fire(
         self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, patient: bool
     ) -> None:
+        """Start every action of the transition that may start now. `within_deadtime` says whether nodes never seen are
+        still waited for.
+        """
+
         def may_fire(action: Action) -> bool:
             return is_allowed(action) and not self._pauses_now(action, now)
 
@@ -166,7 +186,8 @@ class Firing:
                 return False
             if action.kind is ActionKind.PSEUDO:
                 return True
-            if action.operation == "do_shutdown":  # not before all that the graph asks of the node is known, probes too
+            # wait for the results of all the graph's actions on the node, including probes
+            if action.operation == "do_shutdown":
                 return transition.is_done_on(action.node or "") and not _is_busy(action.node or "", state)
             if is_fencing(action):
                 target = action.node or ""
@@ -177,7 +198,7 @@ class Firing:
                 if patient and not situation.rights.take_over and requests.needs_takeover(action):
                     return False
                 if requests.connects(action) and not situation.rights.take_over and transition.fencing_targets():
-                    return False  # its former host may be using it: the executor would refuse
+                    return False  # its former host may still be using it, so the executor would refuse
                 return executor_of(action) in situation.online and self._is_free(transition, action)
             return True
 
@@ -185,6 +206,7 @@ class Firing:
             self._fire_one(transition, action, now, state)
 
     def _pauses_now(self, action: Action, now: int) -> bool:
+        """Return whether the backoff delays the action, and if so set the timer for the end of the pause."""
         until = self._backoff.until(action, now)
         if until and (not self.pause_at or until < self.pause_at):
             self.pause_at = until
@@ -192,7 +214,9 @@ class Firing:
         return until > 0
 
     def _is_free(self, transition: Transition, action: Action) -> bool:
-        """Nothing else is under way with its resource there; when it is this very operation, it is adopted."""
+        """Return whether nothing else is in flight for the action's resource on its node. The same operation does not
+        count, because it is adopted.
+        """
         if not transition.is_occupied(action):
             return True
         return identity(requests.action_request(action, "")) in self._adoptable
@@ -202,7 +226,7 @@ class Firing:
         if action.kind is ActionKind.PSEUDO and not self._settles_guest(transition, action, state):
             transition.confirm(action)
         elif action.kind is ActionKind.PSEUDO:
-            pass  # until the log has it
+            pass  # confirmed when its log entry is applied
         elif is_fencing(action):
             self._fence(transition, action, now, state)
         elif requests.is_delete(action) or action.operation == "clear_failcount":
@@ -222,7 +246,11 @@ class Firing:
             self._request(transition, action, key, state)
 
     def _settles_guest(self, transition: Transition, action: Action, state: ReplicatedState) -> bool:
-        """A guest is fenced by the stop of what provides it, and the graph has a point for that. Then nothing of it runs any more."""
+        """Log that a guest node is stopped if `action` is its fencing pseudo-action, and return whether this was done.
+
+        A guest node is fenced by stopping the resource that provides it. The pseudo-action marks the point after which
+        nothing runs on the guest.
+        """
         node, record = action.node or "", state.nodes.get(action.node or "")
         if action.operation != "stonith" or record is None or settled_by(record.presence) is not None:
             return False
@@ -238,7 +266,8 @@ class Firing:
             and 0 <= self.cleared_at < state.cib.version.epoch
         ):
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
-        is_later = request.interval_ms > 0 and request.start_delay_ms > 0  # by interval-origin perhaps in a day
+        # with interval-origin, perhaps by a day
+        is_later = request.interval_ms > 0 and request.start_delay_ms > 0
         pending = self._adoptable.pop(identity(request), None)
         outdated = pending is not None and pending.parameters != request.parameters
         if pending is not None and pending.key in state.pending and not (is_later and outdated):
@@ -249,12 +278,12 @@ class Firing:
             self.in_transit.add(key)
             self._out.log(request)
         if is_later:
-            transition.confirm(action)  # nothing waits for it; what it finds is news
+            transition.confirm(action)  # nothing waits for it; its result is handled as a new event
 
     def _fence(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
         target, what = action.node or "", fence_action(action)
         if what != "on" and settled_by(state.presence(target)) is Method.POWER:
-            transition.confirm(action)  # done since this was scheduled: not twice
+            transition.confirm(action)  # it was fenced since this was scheduled, so do not fence it twice
             return
         transition.begin(Flight(action=action, key=fence_key(target, what), blocking=False))
         delay = action.attributes.get("CRM_meta_priority_fencing_delay")
@@ -270,8 +299,10 @@ class Firing:
 
 
 def serving(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], str]:
-    """A function that says whose manager executes the actions for a node: its own, or for a remote node its host's. It gives "" for a node
-    that is out of reach."""
+    """Return a function that maps a node to the node whose manager executes its actions.
+
+    That is the node itself or, for a remote node, its connection host. The function returns "" for an unreachable node.
+    """
 
     def serves(node: str) -> str:
         executor = host_of(state.cib, node) if node in remote_names(state.cib) else node
@@ -281,14 +312,16 @@ def serving(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], 
 
 
 def _may_precede_lapse(action: Action) -> bool:
-    """Return whether an action may begin while a lost node is waited for without fencing. The graph already takes that node for off."""
+    """Return whether an action may start while a lost node is waited for without fencing. The graph already treats that
+    node as stopped.
+    """
     if action.kind is ActionKind.PSEUDO:
-        return action.operation != "stonith"  # that one would declare a guest of the lost node off
+        return action.operation != "stonith"  # that one would declare a guest of the lost node stopped
     return action.operation == "monitor" or requests.requires_less(action)
 
 
 def _is_busy(node: str, state: ReplicatedState) -> bool:
-    """Whether operations that are not recurring are under way there, whoever asked for them."""
+    """Return whether non-recurring operations are in flight on the node, regardless of who requested them."""
     return any(request.executor == node and not request.interval_ms for request in state.pending.values())
 
 
@@ -297,5 +330,5 @@ def lapse_key(node: str) -> str:
 
 
 def fence_key(target: str, action: str) -> str:
-    """`reboot` and `off` are the same need; `on` is another."""
+    """Return the key under which a fencing action is tracked. `reboot` and `off` share a key; `on` has its own."""
     return f"fence:{target}:{'on' if action == 'on' else 'off'}"

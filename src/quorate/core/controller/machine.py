@@ -1,17 +1,21 @@
-"""The controller of one node: sleeps unless this node is the DC, then keeps the cluster moving to its wanted state.
+"""The controller of one node. It is idle unless this node is the DC; then it drives the cluster towards its desired
+state.
 
-Decided here: when to schedule (at once when something relevant has changed and nothing is under way; else as soon as
-the run or the transition under way allows it), what becomes of a transition when the world changes, when there is nothing
-left to do. How long the DC waits for absent nodes and managers is in `absence`, for an answer in `requests`; which actions of a
-transition may begin in `firing`. Not decided here: what should run where (`core/scheduler`), how a node is fenced (`core/fencing`), what
-is allowed (`core/quorum`; the executor asks for the right itself).
+This module decides when to run the scheduler, what happens to a transition when the cluster changes, and when there is
+nothing left to do. The scheduler runs immediately if something relevant has changed and nothing is in progress, and
+otherwise as soon as the current run or transition allows.
 
-Aborts. Whatever changes, a transition is not held up by what takes long: operations that have not ended are pending in the
-status, the new graph meets them and waits for their own end instead of asking again (`firing`). So does a new DC with what
-the former one has begun. Only what ends in a moment is awaited before all is computed anew, and not even that when the members
-change.
+`absence` decides how long the DC waits for absent nodes and managers, `requests` how long it waits for a result, and
+`firing` which actions may start. `core/scheduler` decides what should run where, `core/fencing` how a node is fenced,
+and `core/quorum` what the partition is allowed to do (the executor checks that permission itself).
 
-Names of the states are Pacemaker's, because crmadmin and the shells wait for them.
+An aborted transition is never held up by slow operations. Unfinished operations are pending in the status section, so
+the new graph contains them and waits for their results instead of requesting them again (`firing`). A new DC does the
+same with the operations that its predecessor started. Before the scheduler runs again, the controller waits only
+briefly for operations in flight, and not at all if the membership has changed.
+
+The state names are Pacemaker's, because crmadmin and the shells wait for them.
+
 Source: Pacemaker Development, "Controller"; the project's rules of the log 4, 5, 7, 8, 9.
 """
 
@@ -48,27 +52,28 @@ from .requests import GUARD_TIMER, ActionTimeouts
 from .scheduler_runs import Failing, Recheck
 from .transition import INFINITY, Transition, actions_at_once
 
-DISCARDS_MAX = 5  # answers of the scheduler thrown away in a row because the world had moved on; then one is used
-MOMENT_NS = 250 * MILLISECOND  # an abort waits so long for what is under way: most of it ends within
-PROBES_NS = 5 * SECOND  # and so long for what is looked for
-RETRY_NS = 200 * MILLISECOND  # before asking again for what the log refused
-ERROR_RETRY_NS = 10 * SECOND  # before scheduling again what the scheduler could not
+DISCARDS_MAX = 5  # consecutive scheduler results discarded as stale; the next one is used anyway
+MOMENT_NS = 250 * MILLISECOND  # an abort waits this long for operations in flight; most finish by then
+PROBES_NS = 5 * SECOND  # the same wait if probes are in flight
+RETRY_NS = 200 * MILLISECOND  # delay before resubmitting what the log refused
+ERROR_RETRY_NS = 10 * SECOND  # delay before running the scheduler again after it failed
 
-STREAM_NS = 500 * MILLISECOND  # clients that write without a pause are scheduled for so often,
-STREAM_RUNS = 3  # after so many runs at once
+# While clients write continuously, the scheduler runs at most `STREAM_RUNS` times in this period.
+STREAM_NS = 500 * MILLISECOND
+STREAM_RUNS = 3
 
 RECHECK_TIMER = "controller-recheck"
 RETRY_TIMER = "controller-retry"
 MOMENT_TIMER = "controller-moment"
 AWAY_TIMER = "controller-away"
 
-# what `_want` is told about a change's urgency
-AWAIT = "await"  # abort, wait a moment for what is under way
-AT_ONCE = "at-once"  # abort, wait for nothing
+# Values for the `urgency` parameter of `_request_schedule`.
+AWAIT = "await"  # abort, and wait briefly for operations in flight
+AT_ONCE = "at-once"  # abort without waiting
 
 
 class Controller(ManagerPart):
-    """Runs the scheduler and carries out its graphs, while this node is the DC."""
+    """The manager part that runs the scheduler and executes its graphs while this node is the DC."""
 
     EVENTS = (ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.EntryLost, ev.Scheduled)
     TIMERS = ("controller-",)
@@ -90,25 +95,27 @@ class Controller(ManagerPart):
         self._firing = Firing(fencer, self._absence, self._backoff, self._effects)
         self._incarnation = 0
         self._active = False
-        self._dirty = ""  # why a run of the scheduler is wanted
-        self._not_before = 0  # ns: no run before
-        self._stream: deque[int] = deque(maxlen=STREAM_RUNS)  # ns: the last runs that clients' writes wanted
-        self._is_calm = False  # only clients' writes want the next run
+        self._dirty = ""  # why a scheduler run is needed; "" if none is
+        self._not_before = 0  # earliest time of the next run, in ns
+        # times of the last runs that client writes caused, in ns
+        self._stream: deque[int] = deque(maxlen=STREAM_RUNS)
+        self._is_calm = False  # only client writes have requested the next run
         self._run_key = 0
-        self._running = False  # the scheduler
-        self._outdated = False  # members changed since the scheduler was started: its answer is of no use
+        self._running = False  # whether the scheduler is running
+        self._outdated = False  # the membership changed since the scheduler started, so its result is useless
         self._discards = 0
-        self._warned: tuple[str, ...] = ()  # what the scheduler warned of in its last run
+        self._warned: tuple[str, ...] = ()  # the warnings of the last scheduler run
         self._transitions = 0
         self._now = 0
-        self._aborted_at = 0  # ns since when an aborted transition waits for what is under way, 0: it is not aborted
-        self._moment_at = 0  # ns until which it does
-        self._ended: set[str] = set()  # keys of what has come to its expected end while the scheduler runs
-        self._gathering_since = 0  # ns of the first event since the last run, 0: none waits
+        # since when an aborted transition has waited for operations in flight, in ns; 0 if not aborted
+        self._aborted_at = 0
+        self._moment_at = 0  # the end of that wait, in ns
+        self._ended: set[str] = set()  # operations that finished as expected during the scheduler run
+        self._gathering_since = 0  # time of the first event since the last run, in ns; 0 if none waits
 
     @property
     def token_ms(self) -> int:
-        """The silence after which a node counts as lost."""
+        """The time of silence after which a node counts as lost."""
         return self._absence.token_ms
 
     @token_ms.setter
@@ -148,7 +155,7 @@ class Controller(ManagerPart):
                 self._wall.set(event.wall, now, event.zone)
             case ev.WallClock():
                 self._wall.set(event.wall, now, event.zone)
-                return []  # the time of day alone moves nothing: the event that it came with does
+                return []  # a new time of day alone triggers nothing; the event that it came with does
             case ev.Situation():
                 self._situation_changed(event, now, state)
             case ev.Applied():
@@ -188,8 +195,11 @@ class Controller(ManagerPart):
 
     @staticmethod
     def _differs(before: ev.Situation, after: ev.Situation) -> bool:
-        """Whether the change can make a difference to what should run: a new minor view alone does not, and neither
-        does the right to take over, which a fencing brings in the middle of the very transition that waits for it."""
+        """Return whether the change can affect what should run.
+
+        A new minor view alone cannot. Neither can the permission to take over resources, which fencing grants in the
+        middle of the very transition that waits for it.
+        """
 
         def facts(situation: ev.Situation) -> tuple[object, ...]:
             rights = situation.rights
@@ -225,7 +235,7 @@ class Controller(ManagerPart):
         self._effects.report("notice", "dc-active", transition_uuid=self._uuid(), members=" ".join(situation.online))
 
     def _retire(self) -> None:
-        """Forget what was under way, because this node is not DC any more; the new DC finds it in the replicated state."""
+        """Forget the work in progress, because this node is no longer DC. The new DC finds it in the replicated state."""
         self._active = False
         self.transition = None
         self._running = False
@@ -264,7 +274,8 @@ class Controller(ManagerPart):
             case entries.ActionCancel():
                 self._confirm_key(entry.key)
             case entries.HistoryCleared():
-                if not self._confirm_key(entry.request):  # what is unknown now is probed at once, whatever is under way
+                # probe the cleared resources at once, whatever is in flight
+                if not self._confirm_key(entry.request):
                     self._want("history was cleared", AT_ONCE)
                     self._forget_copies(entry, state)
             case entries.ShutdownDone():
@@ -277,7 +288,7 @@ class Controller(ManagerPart):
             case entries.ManagerLapsed() | entries.ShutdownAsked():
                 self._want(f"{type(entry).__name__} of {entry.node}", AWAIT)
             case entries.PeerLapsed() if self._confirm_key(lapse_key(entry.node)):
-                pass  # a guest, as the graph expects
+                pass  # a guest node, as the graph expects
             case entries.PeerLapsed():
                 self._absence.told(entry)
                 self._want(f"{entry.node} is taken for off ({entry.cause})", AT_ONCE)
@@ -286,12 +297,12 @@ class Controller(ManagerPart):
             case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
                 pass
             case entries.IdleAsked() | entries.Noted() | entries.ArbiterGrant() | entries.TakeoverWord():
-                pass  # what follows from them is told by the situation
+                pass  # their consequences arrive with the next Situation event
             case _:
                 assert_never(entry)
 
     def _count(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
-        """What comes again and again, for the DC of today and of tomorrow."""
+        """Update the backoff from a log entry. Every node does this, because any node may become DC."""
         match event.entry:
             case entries.ActionRequest():
                 self._backoff.asked(event.entry, now)
@@ -301,17 +312,17 @@ class Controller(ManagerPart):
                 writers = {
                     request.resource for request in state.pending.values() if request.executor == event.entry.origin
                 }
-                self._backoff.spare(own=writers)  # somebody may have mended it
+                self._backoff.spare(own=writers)  # the change may have fixed the problem
             case entries.HistoryCleared(failcounts=True, history=True, fences=False) if not requests.is_forgotten(
                 event.entry
             ):
-                self._backoff.forget(event.entry)  # somebody wants to see it tried
+                self._backoff.forget(event.entry)  # the operator wants it tried again
                 self._firing.cleared_at = state.cib.version.epoch
             case _:
                 pass
 
     def slowed_down(self) -> list[Sentence]:
-        """What is held up because it comes again and again."""
+        """Return a localized message for each action that is delayed because it keeps repeating."""
         return self._backoff.slowed_down(self._now)
 
     def _result(self, entry: entries.ActionResult, now: int) -> None:
@@ -323,9 +334,9 @@ class Controller(ManagerPart):
             if self.transition is not None:
                 self.transition.leave(entry.key)
             if entry.operation == "notify":
-                return  # it tells nothing
+                return  # its result says nothing about the resource
             if self._running and fine and not entry.interval_ms:
-                self._ended.add(entry.key)  # the graph that is being made has it as under way
+                self._ended.add(entry.key)  # the graph being computed has it as in flight
                 self._looks_there(entry)
             elif entry.status != status.CANCELLED:
                 self._want(f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", AWAIT)
@@ -356,7 +367,10 @@ class Controller(ManagerPart):
         self._dirty = self._dirty or reason
 
     def _tell_copies(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
-        """The cluster ends this at once; whoever comes later has to know that it was."""
+        """Record and report that a resource was found active on more than one node.
+
+        The cluster resolves this immediately, so the record is needed for an operator who looks later.
+        """
         online = self.situation.online if self.situation is not None else ()
         found = found_twice(state.cib, entry, online, self._wall.seconds(self._now))
         if found is not None:
@@ -365,8 +379,10 @@ class Controller(ManagerPart):
             self._effects.report("error", "found-twice", resource=found.resource, nodes=" ".join(found.nodes))
 
     def _forget_copies(self, entry: entries.HistoryCleared, state: ReplicatedState) -> None:
-        """Somebody has looked at them. It was nobody if the cluster itself forgets a record, and who clears the history of fencing
-        looks at no service."""
+        """Remove those records after an operator's cleanup, which shows that the operator has seen them.
+
+        It does not count if the cluster itself clears a history, or if only the fencing history is cleared.
+        """
         if entry.fences or not entry.request or requests.is_forgotten(entry):
             return
         for found in copies(state.cib.root):
@@ -375,13 +391,16 @@ class Controller(ManagerPart):
                     self._effects.log(mark)
 
     def _looks_there(self, entry: entries.ActionResult) -> None:
-        """Once a remote node is connected: the present graph goes by what was known of it before. Once it is not, and it may be again."""
+        """Request a new scheduler run if the result opened or closed the connection to a remote node.
+
+        After a connect, the current graph rests on outdated knowledge of that node. After a disconnect, the connection
+        may have to be started again.
+        """
         if meets(entry) and entry.operation != "migrate_from":
             self._want(f"{entry.resource} is connected, and what runs there is looked for", AWAIT)
         elif parts(entry):
-            self._dirty = (
-                self._dirty or f"the connection to {entry.resource} was stopped"
-            )  # the present graph may start it again
+            # Do not abort, because the current graph may start it again.
+            self._dirty = self._dirty or f"the connection to {entry.resource} was stopped"
 
     def _fenced(self, entry: entries.FenceResult, state: ReplicatedState) -> None:
         flight = self.transition.flight_of(fence_key(entry.target, entry.action)) if self.transition else None
@@ -392,7 +411,8 @@ class Controller(ManagerPart):
         if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
             if entry.action == "on":
                 self._mark_unfenced(flight.action)
-            else:  # what was left alone there, as in maintenance, is free only now, and this graph does not start it
+            # resources left alone there (as in maintenance) are free only now, and this graph does not start them
+            else:
                 self._dirty = self._dirty or f"{entry.target} is fenced"
             self.transition.confirm(flight.action)
             return
@@ -404,7 +424,9 @@ class Controller(ManagerPart):
         self._dirty = self._dirty or reason
 
     def _mark_unfenced(self, action: Action) -> None:
-        """What Pacemaker records on a node that was unfenced: when, and with which device parameters."""
+        """Set the attributes that Pacemaker records on an unfenced node: the time, and the digests of the device
+        parameters.
+        """
         values = {"#node-unfenced": str(self._wall.seconds(self._now))}
         for attribute, meta in (("#digests-all", "digests_all"), ("#digests-secure", "digests_secure")):
             if (value := action.attributes.get(f"CRM_meta_{meta}")) is not None:
@@ -414,7 +436,9 @@ class Controller(ManagerPart):
             self._effects.log(entries.AttributeUpdate(request=request, node=action.node or "", name=name, value=value))
 
     def _confirm_key(self, key: str) -> bool:
-        """An entry of ours has taken its place: the action that asked for it is done."""
+        """Confirm the action whose log entry has been applied. Return whether the transition had an action with this
+        key.
+        """
         flight = self.transition.flight_of(key) if self.transition is not None else None
         if flight is None or self.transition is None:
             return False
@@ -464,10 +488,13 @@ class Controller(ManagerPart):
             if self._rejoin_wait.is_due(now):
                 self._want("a node that left with services has had its time to come back", AWAIT)
             self._await_return(now)
-        # the others only make `_advance` look again
+        # The other timers only cause `_advance` to run again.
 
     def _want(self, reason: str, urgency: str, *, calm: bool = False) -> None:
-        """Something changed: the present plan is no longer right. `calm`: others of its kind may be put together."""
+        """Request a scheduler run and abort the current transition, because something has changed.
+
+        If `batchable` is true, the run may be delayed to combine several such changes.
+        """
         self._is_calm = calm and (self._is_calm or not self._dirty)
         self._dirty = self._dirty or reason
         if self._running and urgency == AT_ONCE:
@@ -479,7 +506,7 @@ class Controller(ManagerPart):
             self._end_transition()
 
     def _advance(self, now: int, state: ReplicatedState) -> None:
-        """Do what can be done now: lapse, run the transition, or schedule."""
+        """Do what is possible now: log expired waits for absent nodes, execute the transition, or run the scheduler."""
         situation = self.situation
         assert situation is not None
         patient = self._absence.is_patient(situation, self.options(state), now, state)
@@ -490,12 +517,11 @@ class Controller(ManagerPart):
         moving = self._may_move(situation, state)
         if self.transition is not None:
             for key in [key for key in self.transition.beside if key not in state.pending]:
-                self.transition.leave(key)  # its node is off: no result will come
+                self.transition.leave(key)  # its node is down, so no result will come
             if moving:
                 self._firing.fire(self.transition, situation, now, state, patient)
-        if over := self._absence.no_longer_spared(
-            situation, now, state
-        ):  # after that: a fencing that may begin waits for no new plan
+        # This comes after firing, so that fencing that may start does not wait for a new graph.
+        if over := self._absence.no_longer_spared(situation, now, state):
             self._want(f"{' '.join(sorted(over))} is not waited for any longer", AWAIT)
         if self.transition is not None:
             if self.transition.is_aborted and not self._awaits_a_moment(self.transition, now):
@@ -503,7 +529,7 @@ class Controller(ManagerPart):
             elif self.transition.is_over:
                 unwatched = self.transition.leaves_unwatched
                 self._end_transition()
-                if unwatched:  # Pacemaker's graphs count on the monitors of before, which a demotion has ended
+                if unwatched:  # Pacemaker's graphs rely on the earlier monitors, which a demotion has ended
                     self._want("a resource in a new role has no monitor yet", AWAIT)
                 elif not self._firing.in_transit and any(
                     firing.belated(state.owed, state.pending, (), serving(situation, state), "")
@@ -512,11 +538,11 @@ class Controller(ManagerPart):
         if not self._dirty or self._running or self.transition is not None or not moving or now < self._not_before:
             return
         if self._firing.in_transit:
-            return  # what was asked for must stand in the status before it is scheduled again
+            return  # requested actions must be in the status section before the next run
         if self._absence.is_lapsing or (patient and not self.options(state).stonith_enabled):
-            return  # first it must be known what the absent nodes hold
+            return  # it must first be known what the absent nodes are running
         if self._absence.awaits_lapse and not has_lower_requirement(state.cib):
-            return  # nothing could begin yet
+            return  # no action could start yet
         if self._restores_tickets(situation, now, state) or self._gathers(now, state):
             return
         if self._is_calm:
@@ -533,7 +559,10 @@ class Controller(ManagerPart):
         self._effects.append(fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.shown(state.cib, now, spared)))
 
     def _restores_tickets(self, situation: ev.Situation, now: int, state: ReplicatedState) -> bool:
-        """Return whether held tickets must be put back before the next plan, and ask for that: again after a moment, if it was lost."""
+        """Submit the entries that restore held tickets before the next scheduler run, and return whether there are any.
+
+        If they are lost, they are submitted again after a moment.
+        """
         restoring = tickets.restoring_entries(state.cib, situation, self._wall.seconds(now), f"{self._uuid()}:{now}")
         for entry in restoring:
             self._effects.log(entry)
@@ -543,7 +572,10 @@ class Controller(ManagerPart):
         return bool(restoring)
 
     def _gathers(self, now: int, state: ReplicatedState) -> bool:
-        """More events are waited for (transition-delay), counted from the first that asked for a new plan."""
+        """Return whether transition-delay is still running, and if so set a timer for its end.
+
+        The delay counts from the first event that requested a new run.
+        """
         self._gathering_since = self._gathering_since or now
         until = self._gathering_since + self.options(state).transition_delay_ms * MILLISECOND
         if now < until:
@@ -553,7 +585,11 @@ class Controller(ManagerPart):
         return False
 
     def _awaits_a_moment(self, transition: Transition, now: int) -> bool:
-        """Services are looked for somewhat longer: by a plan that does not know of them yet, those that need them would be stopped."""
+        """Return whether an aborted transition still waits for operations in flight, and set the timer for that wait.
+
+        Probes get longer, because a graph that does not know their results yet would stop the services that depend on
+        the probed ones.
+        """
         if not transition.is_blocked:
             return False
         self._aborted_at = self._aborted_at or now
@@ -564,8 +600,11 @@ class Controller(ManagerPart):
         return now < until
 
     def _may_move(self, situation: ev.Situation, state: ReplicatedState) -> bool:
-        """While an arbiter's word is awaited nothing moves. While a manager is in its grace nothing moves, unless another node
-        is lost and must be dealt with."""
+        """Return whether the controller may start actions.
+
+        It may not while the decision of an arbiter (a tie-breaker) is awaited. It may not during a manager's grace
+        period either, unless another node is lost and must be dealt with.
+        """
         if situation.rights.deliberating:
             return False
         if not situation.graced:
@@ -577,7 +616,7 @@ class Controller(ManagerPart):
             return
         self._running = False
         for message in event.messages:
-            if message not in self._warned:  # told once, not with each later change
+            if message not in self._warned:  # report it once, not after each later change
                 self._effects.report("warning", "scheduler", text=message)
         self._warned = event.messages
         said = (
@@ -628,7 +667,8 @@ class Controller(ManagerPart):
                 actions=str(self.transition.left),
             )
         if self._dirty:
-            # Too many changes in a row: the first actions of this graph are better than none, unless one undoes what has just ended.
+            # After too many changes in a row, the first actions of this graph are better than none, unless one would
+            # undo what just finished.
             if knows_all and self._may_move(situation, state):
                 patient = self._absence.is_patient(situation, self.options(state), now, state)
                 self._firing.fire(self.transition, situation, now, state, patient)
@@ -669,6 +709,8 @@ class Controller(ManagerPart):
         )
 
     def _uuid(self) -> str:
-        """The UUID of this manager's run: transition keys of two runs never meet."""
+        """Return the transition UUID of this manager process, so that the transition keys of two processes never
+        collide.
+        """
         digest = hashlib.sha256(f"{self.node}:{self._incarnation}".encode()).hexdigest()
         return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"

@@ -1,7 +1,8 @@
-"""What a graph's action is in the log: the entry that asks for it.
+"""Translation of transition graph actions into entries of the replicated log, and timeouts for actions without a
+result.
 
-Decided here: the translation, and when an action without an answer counts as timed out. The attributes of a graph's action hold the
-agent's parameters by plain name and CRM_meta_* values; the log keeps the two apart.
+The controller uses this on the DC. The attributes of a graph action hold both the agent's parameters, under their plain
+names, and the CRM_meta_* values. A log entry keeps the two apart.
 """
 
 from __future__ import annotations
@@ -30,12 +31,15 @@ _FORGOTTEN = "forgotten:"
 
 
 def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, str, int]:
-    """What makes two requests the same operation, whoever asked."""
+    """Return what makes two requests the same operation, regardless of who requested them."""
     return (request.executor, request.node, request.resource, request.operation, request.interval_ms)
 
 
 def needs_takeover(action: Action) -> bool:
-    """Whether it brings to life what an absent node may still hold; fence devices are free of that, and so is what requires less."""
+    """Return whether the action activates a resource that an absent node may still be running.
+
+    Fence devices are exempt, and so are resources with a lower `requires`.
+    """
     return (
         action.operation in ("start", "promote", "migrate_from")
         and action.resource_class != "stonith"
@@ -44,12 +48,12 @@ def needs_takeover(action: Action) -> bool:
 
 
 def requires_less(action: Action) -> bool:
-    """Return whether the action may begin before lost nodes are settled, because its resource's `requires` says so."""
+    """Return whether the resource's `requires` lets the action start before lost nodes are known to be stopped."""
     return f"{META_PREFIX}{START_REQUIRES}" in action.attributes
 
 
 def connects(action: Action) -> bool:
-    """Whether it starts the connection to a remote node."""
+    """Return whether the action starts the connection to a remote node."""
     agent = (action.resource_class, action.resource_provider, action.resource_type)
     return needs_takeover(action) and agent == CONNECTION
 
@@ -99,8 +103,12 @@ def cancel_request(action: Action, key: str) -> entries.ActionCancel:
 
 
 def history_request(action: Action, key: str) -> entries.HistoryCleared:
-    """`delete` forgets a resource that is no longer configured here, `clear_failcount` its fail counts only. Instances that bear
-    its name with a number are others: a primitive was cloned while it ran."""
+    """Return the entry for `delete`, which forgets a resource that is no longer configured here, or for
+    `clear_failcount`, which forgets only its fail counts.
+
+    The name must match exactly. Instances with the same name and a number are different resources; they appear when a
+    primitive is cloned while it runs.
+    """
     delete = is_delete(action)
     return entries.HistoryCleared(
         request=key, node=action.node, resource=action.resource, failcounts=not delete, history=delete, exact=True
@@ -108,8 +116,10 @@ def history_request(action: Action, key: str) -> entries.HistoryCleared:
 
 
 def is_of_nobody(result: entries.ActionResult, state: ReplicatedState) -> bool:
-    """Whether this is a probe without an answer, of a remote node that was deleted before it was ever connected. The record would say
-    that services may run on the next node of that name."""
+    """Return whether this is an unanswered probe of a remote node that was deleted before it was ever connected.
+
+    If it stayed in the history, it would imply that services may be running on the next node with that name.
+    """
     tells_nothing = result.operation == "monitor" and not result.interval_ms and result.status != status.COMPLETE
     if not tells_nothing or result.node == result.executor or result.node in state.boot_ids:
         return False
@@ -117,19 +127,22 @@ def is_of_nobody(result: entries.ActionResult, state: ReplicatedState) -> bool:
 
 
 def forgotten(result: entries.ActionResult) -> entries.HistoryCleared:
+    """Return the entry by which the cluster itself removes this result from the history."""
     return entries.HistoryCleared(
         request=f"{_FORGOTTEN}{result.key}", node=result.node, resource=result.resource, exact=True
     )
 
 
 def is_forgotten(cleared: entries.HistoryCleared) -> bool:
-    """Whether this is the cluster's own word (`forgotten`), and nobody's wish."""
+    """Return whether the entry comes from the cluster itself (`internal_cleanup`) and not from a user's request."""
     return cleared.request.startswith(_FORGOTTEN)
 
 
 def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResult:
-    """The DC's word for an action whose executor never answered: a timeout, so that the scheduler recovers from it. A notification
-    never fails."""
+    """Return the result that the DC logs for an action whose executor never answered.
+
+    It is a timeout, so that the scheduler recovers from it. A notification never fails.
+    """
     is_notice, reason = request.operation == "notify", say("reasons.unanswered", node=request.executor)
     return entries.ActionResult(
         key=request.key,
@@ -155,7 +168,7 @@ def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResu
 
 
 def fence_cause(action: Action, state: ReplicatedState) -> Said:
-    """Why the graph fences this node, in words for the history."""
+    """Return the reason why the graph fences this node, as a message for the fencing history."""
     node = action.node or ""
     if state.presence(node) is Presence.HOLDING:
         left = ", ".join(held(state.cib, node))
@@ -164,7 +177,7 @@ def fence_cause(action: Action, state: ReplicatedState) -> Said:
     if given:
         return given
     presence, record = state.presence(node).value, state.nodes.get(node)
-    is_remote = record is None or not record.id  # of its presence the log knows nothing
+    is_remote = record is None or not record.id  # the log does not track its presence
     if action.reason and (presence == "online" or is_remote):
         failed = failed_resource(action.reason)
         return failed and failure_on(state.cib, node, failed) or action.reason
@@ -180,23 +193,25 @@ _OF_PRESENCE = {
 }
 
 
-# Actions whose executor gives no answer: they count as timed out. Absent nodes are left to fencing.
+# An action counts as timed out if its executor does not answer. Actions on absent nodes are left to fencing.
 
 
 GUARD_TIMER = "controller-guard"
 
 
 class ActionTimeouts:
-    """Watches pending actions, and counts them as timed out if their executor gives no answer. `delay_ms` is the cluster's delay, in which
-    a message goes to a node and back."""
+    """The deadlines of pending actions. An action counts as timed out if its executor does not answer by then.
+
+    `delay_ms` in the methods is `cluster-delay`, the time for a round trip to a node.
+    """
 
     def __init__(self, out: fx.Effects) -> None:
         self._out = out
-        self._watched: dict[str, int] = {}  # key of a pending action -> ns by which its end must be known
-        self._at = 0  # ns for which the timer is set, 0: not set
+        self._watched: dict[str, int] = {}  # key of a pending action -> deadline for its result, in ns
+        self._at = 0  # when the timer fires, in ns; 0 if it is not set
 
     def watch(self, request: entries.ActionRequest, now: int, delay_ms: int) -> None:
-        """Set the time by which an action's end must be known, though its executor keeps the action's own timeout."""
+        """Set the deadline for an action's result. The executor enforces the action's own timeout."""
         at = self._watched[request.key] = now + (request.timeout_ms + request.start_delay_ms + delay_ms) * MILLISECOND
         if not self._at or at < self._at:
             self._at = at
@@ -210,12 +225,13 @@ class ActionTimeouts:
         self._at = 0
 
     def look(self, now: int, state: ReplicatedState, online: Collection[str], delay_ms: int, wall: int) -> None:
+        """Log a timeout for each overdue action whose executor is online, and set the timer for the next deadline."""
         for key in [key for key, at in self._watched.items() if at <= now]:
             request = state.pending.get(key)
             if request is None:
                 del self._watched[key]
                 continue
-            self._watched[key] = now + delay_ms * MILLISECOND  # asked again if this is lost
+            self._watched[key] = now + delay_ms * MILLISECOND  # try again if this entry is lost
             if request.executor in online:
                 self._out.report(
                     "error",

@@ -1,8 +1,8 @@
-"""The DC's runs of the scheduler: when it runs again by itself, and what people are told when it fails again and again.
+"""Periodic scheduler runs on the DC, and the report when the scheduler fails repeatedly.
 
-It runs again at the end of the recheck interval, and at a date that changes the outcome.
-Dates are of the wall clock, timers of the one clock that nobody sets. So while a date is awaited the wall clock is looked at now and
-then: when somebody has put it forward, the date is over long before its timer.
+The scheduler runs again at the end of the recheck interval, and at any date that changes its result. Dates refer to the
+wall clock, but timers use the monotonic clock. So the wall clock is polled while a date is awaited: if it has been set
+forward, the date passes long before its timer would fire.
 """
 
 from __future__ import annotations
@@ -16,15 +16,14 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 
-LOOK_NS = 30 * SECOND  # between two looks at the wall clock
+LOOK_NS = 30 * SECOND
 
 
 class Recheck(msgspec.Struct):
-    """The time of the DC's next recheck. `date` is a second of the wall clock, or None if no date is awaited. `end` is the end of the
-    recheck interval, by the clock that nobody sets, or 0 if there is no interval."""
+    """The time of the DC's next recheck."""
 
-    date: int | None = None
-    end: int = 0
+    date: int | None = None  # wall-clock second, or None if no date is awaited
+    end: int = 0  # end of the recheck interval on the monotonic clock, or 0 if there is no interval
 
     def begin(self, interval_ms: int, date: int | None, now: int) -> None:
         self.date = date
@@ -34,41 +33,43 @@ class Recheck(msgspec.Struct):
         return (self.date is not None and wall >= self.date) or bool(self.end and now >= self.end)
 
     def next_look(self, now: int, wall: int) -> int | None:
-        """The time for which to set the timer, or None if nothing is awaited. A date that has come meanwhile is looked at in a second, not
-        at once again and again."""
+        """Return the time for which to set the timer, or None if nothing is awaited.
+
+        A date that has already passed is checked after one second, to avoid a busy loop.
+        """
         times = [self.end] if self.end else []
         if self.date is not None:
             times.append(now + min(max(1, self.date - wall) * SECOND, LOOK_NS))
         return min(times, default=None)
 
 
-# A scheduler that fails again and again: nothing is started, moved or recovered then, so every node tells people.
-# The DC says it by a private attribute of its own, with what is known: the input, the error, and which changes came since the last run
-# that succeeded. The attribute goes with the next run that does.
+# While the scheduler keeps failing, nothing is started, moved or recovered, so every node shows a warning. The DC
+# publishes the failure in a private node attribute, with the input, the error and the changes since the last successful
+# run. The next successful run deletes the attribute.
 
 
 ATTRIBUTE = "#scheduler-fails"
-TIMES = 2  # in a row: what fails once may have come at a bad moment
+TIMES = 2  # consecutive failures; a single one may be transient
 ERROR_MAX = 300  # characters
 
 
 class Failing(msgspec.Struct):
-    """Counts the failures of the scheduler, and tells all nodes when they repeat. `times` counts the failures in a row. `planned` is the
-    epoch of the last configuration for which there was a plan, or -1 if none is known."""
+    """The count of scheduler failures, which are published to all nodes when they repeat."""
 
     node: str
-    times: int = 0
-    planned: int = -1
-    number: int = 0
+    times: int = 0  # consecutive failures
+    planned: int = -1  # epoch of the last configuration that was scheduled successfully, or -1 if none is known
+    number: int = 0  # counter that makes the request ids unique
 
     def failed(self, state: ReplicatedState, error: str, input_name: str) -> entries.Entry | None:
-        """What all nodes are to know."""
+        """Count a failure, and return the entry that publishes it to all nodes if one is needed."""
         self.times += 1
         if self.times < TIMES:
             return None
         return self._say(state, f"{error[:ERROR_MAX].rstrip('.')}. {_input(input_name)}{self._changes(state.cib)}")
 
     def succeeded(self, state: ReplicatedState) -> entries.Entry | None:
+        """Reset the count, and return the entry that deletes the attribute if it is set."""
         self.times, self.planned = 0, state.cib.version.epoch
         return self._say(state, None)
 
@@ -108,6 +109,8 @@ def _input(name: str) -> str:
 
 
 def said(cib: Cib, dc: str | None) -> Sentence | None:
-    """The sentence that says that the DC's scheduler fails, or None. It is for whoever looks at the cluster, on any node."""
+    """Return the localized message that the DC's scheduler is failing, or None. Any node can show it in the cluster
+    status.
+    """
     told = known_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
     return None if dc is None or told is None else say("manager.scheduler-fails", node=dc, error=told)

@@ -1,4 +1,7 @@
-"""Puts back the tickets that the last node took along when the whole cluster was stopped (`model/cib/held_tickets`)."""
+"""Restoration of the tickets that the last node saved when the whole cluster was stopped (`model/cib/held_tickets`).
+
+The controller does this on the DC before it runs the scheduler.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +14,12 @@ CLIENT = "quorate-controller"
 
 
 def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) -> list[entries.Entry]:
-    """Return the entries that restore the held tickets and remove the note of them. `run` makes the ids of the requests unique.
+    """Return the log entries that restore the held tickets and delete the attribute that saved them. `run` makes the
+    request ids unique.
 
-    A partition without quorum grants nothing. The tickets are created, not modified: the log refuses that if any order about a ticket has
-    come since the cluster was started, so a revocation always wins."""
+    A partition without quorum grants nothing. The tickets are created, not modified. The log refuses that if any ticket
+    command has been applied since the cluster started, so a revocation always wins.
+    """
     found: list[entries.Entry] = []
     for node in situation.online if situation.rights.fence else ():
         text = status.get_attribute(cib, node, ATTRIBUTE)

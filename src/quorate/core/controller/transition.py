@@ -1,11 +1,12 @@
-"""One run of a transition graph: which actions may begin, which are under way, when it is over.
+"""One execution of a transition graph: which actions may start, which are in flight, and when it is complete.
 
-Decided here: the order (an action begins when the inputs of its synapse are confirmed), what an abort stops (synapses
-whose priority is below the abort's), what must wait for what was under way before, when nothing is left to do. Not decided
-here: what an action is made into, and whether its node is there (`machine`).
+An action starts when the inputs of its synapse are confirmed. An abort stops the synapses whose priority is below that
+of the abort. How an action is turned into a request, and whether its node is online, is decided by the controller
+(`machine`).
 
-What was under way when the graph was made is either adopted, as the action of the graph that it is, or stands *beside* the graph,
-which has no use for it: then nothing else is done with its resource there before it has ended.
+An operation that was in flight when the graph was computed is either "adopted" as the matching action of the graph, or
+is "external" if the graph has no such action. Nothing else is done with an external operation's resource on that node
+until the operation has finished.
 
 Source: Pacemaker's description of transition graphs and abort priorities (Pacemaker Development, "Controller").
 """
@@ -31,18 +32,22 @@ _Entry = tuple[int, int, int, Action]  # -priority, synapse, action id, action
 
 
 class Flight(msgspec.Struct, frozen=True, kw_only=True):
-    """An action that was asked for. `key`: by which its end is recognised. `blocking`: an abort waits for its end; a
-    fencing does not hold up a new computation, because the new graph asks for it again and meets the same request."""
+    """An action that has been requested and is in flight."""
 
     action: Action
-    key: str
+    key: str  # identifies the action's result
+    # Whether an abort waits for it. Fencing does not block, because the new graph requests it again and joins the same
+    # request.
     blocking: bool = True
     adopted: bool = False
-    outdated: bool = False  # adopted with other parameters than the graph has
+    outdated: bool = False  # adopted with parameters that differ from the graph's
 
 
 class Transition:
-    """`fire` hands out actions one by one; `confirm` and `fail` close them. The caller keeps the graph's promises."""
+    """The progress of one transition graph.
+
+    `fire` yields the actions one by one. The caller executes them, and closes each with `confirm` or `fail`.
+    """
 
     def __init__(self, graph: Graph, number: int, uuid: str, node_limit: int = PARALLEL_MAX) -> None:
         self.graph = graph
@@ -51,8 +56,9 @@ class Transition:
         self.abort_priority = 0
         self.abort_reason = ""
         self.flights: dict[int, Flight] = {}  # by action id
-        self.beside: dict[str, ActionRequest] = {}  # by key
-        self._occupied: dict[tuple[str, str], ActionRequest] = {}  # (node, resource) of these, notifications aside
+        self.beside: dict[str, ActionRequest] = {}  # operations in flight that are not in the graph, by key
+        # the same by (node, resource), without notifications
+        self._occupied: dict[tuple[str, str], ActionRequest] = {}
         self.failed = 0
         self.confirmed = 0
         self._adopted: set[int] = set()
@@ -67,12 +73,14 @@ class Transition:
                 if action.kind is ActionKind.RESOURCE:
                     self._open_on[executor_of(action)] = self._open_on.get(executor_of(action), 0) + 1
         self._node_limit = node_limit
-        self._load: dict[tuple[str, bool], int] = {}  # under way, by executor; what ends something apart
-        self._parked: dict[tuple[str, bool], list[_Entry]] = {}  # heaps: what waits for an end among these
+        # number in flight, by (executor, whether the operation stops something)
+        self._load: dict[tuple[str, bool], int] = {}
+        # heaps of actions that wait for a free slot, by the same key
+        self._parked: dict[tuple[str, bool], list[_Entry]] = {}
         self._missing: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
         self._ready: list[_Entry] = []  # heap: highest priority, then the graph's order
-        self._points: list[_Entry] = []  # the same for pseudo events, which no limit concerns
+        self._points: list[_Entry] = []  # the same for pseudo-actions, to which no limit applies
         self._unfired = sum(len(synapse.actions) for synapse in graph.synapses)
         for index, synapse in enumerate(graph.synapses):
             inputs = sorted({number for number in synapse.inputs if number in self._synapse_of})
@@ -83,7 +91,7 @@ class Transition:
                 self._make_ready(index)
 
     def key(self, action: Action) -> str:
-        """Pacemaker's transition key: ACTION:TRANSITION:TARGETRC:UUID."""
+        """Return Pacemaker's transition key: ACTION:TRANSITION:TARGETRC:UUID."""
         return f"{action.id}:{self.number}:{target_rc(action)}:{self.uuid}"
 
     def flight_of(self, key: str) -> Flight | None:
@@ -92,23 +100,26 @@ class Transition:
 
     @property
     def is_blocked(self) -> bool:
-        """Something is under way that an abort must wait for."""
+        """Whether an action is in flight that an abort must wait for."""
         return any(flight.blocking for flight in self.flights.values())
 
     @property
     def has_probes(self) -> bool:
-        """Something is looked for. An agent that has only failed since its node's boot is awaited by nobody."""
+        """Whether a probe is in flight. A repeated probe, whose agent has only failed since its node booted, does not
+        count.
+        """
         return any(flight.blocking and _is_probe(flight.action) for flight in self.flights.values())
 
     @property
     def is_over(self) -> bool:
-        """Nothing is under way and nothing can begin any more: all is done, or what is left waits for what has
-        failed."""
+        """Whether nothing is in flight and nothing more can start: all actions are done, or the rest depend on one that
+        failed.
+        """
         return not self.flights and not self.beside and not self._has_fireable()
 
     @property
     def left(self) -> int:
-        """Actions that never began."""
+        """The number of actions that have not started."""
         return self._unfired
 
     @property
@@ -116,12 +127,14 @@ class Transition:
         return self.abort_priority > 0
 
     def is_done_on(self, node: str) -> bool:
-        """Every operation that the graph has for this node has had its expected outcome."""
+        """Return whether all the graph's operations on this node have had their expected result."""
         return self._open_on.get(node, 0) == 0
 
     @property
     def leaves_unwatched(self) -> bool:
-        """Whether a resource has another role now, which has ended its monitors, and none that this graph begins."""
+        """Whether a resource has changed its role, which ended its monitors, and this graph starts no new monitor for
+        it.
+        """
         watched = {
             (action.node, action.resource)
             for synapse in self.graph.synapses
@@ -131,7 +144,7 @@ class Transition:
         return not self._changed_role <= watched
 
     def fencing_targets(self) -> tuple[tuple[str, str], ...]:
-        """(node, action) of every fencing in the graph."""
+        """Return (node, action) for every fencing action in the graph."""
         found = {
             (action.node, fence_action(action))
             for synapse in self.graph.synapses
@@ -141,20 +154,22 @@ class Transition:
         return tuple(sorted(found))
 
     def in_flight(self) -> Iterator[Action]:
-        """The graph's actions that were under way when it was made."""
+        """Yield the graph's actions that were already in flight when it was computed."""
         for synapse in self.graph.synapses:
             for action in synapse.actions:
                 if action.under_way:
                     yield action
 
     def is_occupied(self, action: Action) -> bool:
-        """Whether something beside the graph is under way with the action's resource there. What has not begun because of its
-        start-delay is no reason not to end the resource."""
+        """Return whether an external operation is in flight for the action's resource on its node.
+
+        An operation that is still waiting for its start-delay does not prevent stopping the resource.
+        """
         other = self._occupied.get((action.node or "", action.resource or ""))
         return other is not None and not (other.start_delay_ms and action.operation in ENDING)
 
     def adopt(self, flight: Flight) -> None:
-        """Begin with an action that waits for none of its inputs, because it is under way. Before the first `fire`."""
+        """Track an action that is already in flight, without waiting for its inputs. Call this before the first `fire`."""
         self._adopted.add(flight.action.id)
         self._ready = [entry for entry in self._ready if entry[3].id != flight.action.id]
         heapq.heapify(self._ready)
@@ -162,7 +177,7 @@ class Transition:
         self.begin(flight)
 
     def stand_beside(self, requests: Mapping[str, ActionRequest]) -> None:
-        """What else is under way. It takes its place in the limits."""
+        """Track operations that are in flight but not in the graph. They count towards the limits."""
         for key, request in requests.items():
             self.beside[key] = request
             if request.operation != "notify":
@@ -171,7 +186,7 @@ class Transition:
             self._load[place] = self._load.get(place, 0) + 1
 
     def leave(self, key: str) -> ActionRequest | None:
-        """Something beside the graph has ended; None when there was no such thing."""
+        """Stop tracking an external operation and return its request, or None if there is none with this key."""
         request = self.beside.pop(key, None)
         if request is not None:
             if self._occupied.get((request.node, request.resource)) is request:
@@ -180,15 +195,17 @@ class Transition:
         return request
 
     def abort(self, priority: int, reason: str) -> None:
-        """Begin nothing of a lower priority from now on. The greatest abort counts."""
+        """Start no more actions below this priority. The abort with the highest priority applies."""
         if priority > self.abort_priority:
             self.abort_priority, self.abort_reason = priority, reason
 
     def fire(self, may_fire: Callable[[Action], bool]) -> Iterator[Action]:
-        """Actions that may begin now, in order. The caller answers each with `begin`, or with `confirm` if it is done
-        at once.
+        """Yield the actions that may start now, in order. The caller calls `begin` for each, or `confirm` if it
+        completes immediately.
 
-        `may_fire` refuses for the moment (limits, a node that is away); a refused action is offered again next time."""
+        `may_fire` can refuse an action for the moment (because of a limit or an offline node). It is then offered again
+        in the next call.
+        """
         refused: list[_Entry] = []
         while self._points or self._ready:
             if self._points and (not self._ready or self._points[0] < self._ready[0]):
@@ -218,7 +235,7 @@ class Transition:
         self._load[_load_key(flight.action)] = self._load.get(_load_key(flight.action), 0) + 1
 
     def confirm(self, action: Action) -> None:
-        """The action has its expected outcome: what waits for it may begin."""
+        """Record that the action had its expected result, so that the actions that depend on it may start."""
         self._close(action)
         self.confirmed += 1
         if action.kind is ActionKind.RESOURCE:
@@ -231,8 +248,9 @@ class Transition:
                 self._make_ready(index)
 
     def fail(self, action: Action, reason: str) -> None:
-        """The action came out otherwise. What waits for it never begins; only what is more important than it still
-        does."""
+        """Record that the action had an unexpected result. Its dependents never start, and only actions of a higher
+        priority still do.
+        """
         self._close(action)
         self.failed += 1
         self.abort(self.graph.synapses[self._synapse_of[action.id]].priority + 1, reason)
@@ -286,7 +304,7 @@ def _load_key(action: Action) -> tuple[str, bool]:
 
 
 def executor_of(action: Action) -> str:
-    """The cluster node whose manager runs it."""
+    """Return the cluster node whose manager runs the action."""
     return action.router or action.node or ""
 
 
@@ -303,7 +321,7 @@ def fence_action(action: Action) -> str:
 
 
 def integer(text: str | None, default: int) -> int:
-    """A whole number of the graph; anything else counts as the default."""
+    """Parse an integer attribute of the graph. Return `default` if it is missing or not an integer."""
     try:
         return int(text) if text else default
     except ValueError:
@@ -311,5 +329,5 @@ def integer(text: str | None, default: int) -> int:
 
 
 def actions_at_once(options: ClusterOptions) -> int:
-    """How many actions may run at once on one node: node-action-limit, within what an executor runs at once."""
+    """Return how many actions may run at once on one node: node-action-limit, capped at the executor's own limit."""
     return min(max(0, options.node_action_limit), PARALLEL_MAX) or PARALLEL_MAX

@@ -1,3 +1,5 @@
-"""Views and messages on top of Corosync: what its closed process groups leave open is agreed here.
+"""The Corosync engine: membership views and ordered messages on top of Corosync's closed process groups (CPG).
 
-See docs/corosync.md and docs/decisions/0050-views-on-corosync.md."""
+This package adds the agreement that CPG does not provide. See docs/corosync.md and
+docs/decisions/0050-views-on-corosync.md.
+"""

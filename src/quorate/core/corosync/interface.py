@@ -1,9 +1,14 @@
-"""What the Corosync engine's machine hears and what it asks for.
+"""The events and effects of the Corosync engine's state machine.
 
-The driver's duties: events of the group (`TotemChanged`, `MembersChanged`, `Received`) in the order in which Corosync
-gives them, `Drained` when nothing more waits; quorum's events as they come; each `Multicast` is answered at once by
-`Sent`. `JoinGroup` opens a new handle (and tries again until it holds), `LeaveGroup` closes it: nothing of a closed
-handle may be handed over any more. When Corosync dies: `Lost`, and nothing until it is there again, then `CorosyncFound`.
+The driver, which connects the machine to Corosync, must do the following:
+
+* Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `Received`) in Corosync's order, and then
+  `Drained` when no more are waiting.
+* Deliver quorum events as they arrive.
+* Answer each `Multicast` immediately with `Sent`.
+* Open a new handle on `JoinGroup`, retrying until it succeeds, and close it on `LeaveGroup`. No event of a closed
+  handle may be delivered.
+* Deliver `Lost` when Corosync dies, then nothing until it is back, and then `CorosyncFound`.
 """
 
 from __future__ import annotations
@@ -23,32 +28,37 @@ from quorate.core.engine import ToManager as ToManager
 
 
 class Ring(msgspec.Struct, frozen=True, order=True):
-    """Corosync's name for one membership of nodes; the sequence grows."""
+    """Corosync's ring id, which identifies one node membership. The sequence number increases."""
 
     sequence: int
     node: int
 
 
 class CorosyncFound(msgspec.Struct, frozen=True):
-    """Corosync answers."""
+    """The event that Corosync is reachable."""
 
 
 class Lost(msgspec.Struct, frozen=True, kw_only=True):
-    """Corosync is gone, or threw this client out."""
+    """The event that Corosync has exited or has disconnected this client."""
 
     cause: str
 
 
 class TotemChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that Corosync has formed a new ring. It comes in the group's stream: from here on messages belong to this ring."""
+    """The event that Corosync has formed a new ring. It is part of the group's stream, and all later messages belong to
+    this ring.
+    """
 
     ring: Ring
     nodes: tuple[int, ...]
 
 
 class MembersChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that the members of the group have changed. It comes in the group's stream, and names the nodes whose engine is in the
-    group. A node in both `left` and `joined` has another run of its engine."""
+    """The event that the members of the process group have changed.
+
+    It is part of the group's stream, and names the nodes whose engine is in the group. A node in both `left` and
+    `joined` has restarted its engine.
+    """
 
     members: tuple[int, ...]
     left: tuple[int, ...] = ()
@@ -63,12 +73,14 @@ class Received(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Drained(msgspec.Struct, frozen=True):
-    """Nothing more of the group's stream waits."""
+    """The event that no more events of the group's stream are waiting."""
 
 
 class QuorumChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that Corosync's quorum service reports its state. It comes on a stream of its own, so it may come before or after the
-    group's news of the ring."""
+    """The event that Corosync's quorum service reports its state.
+
+    It arrives on a separate stream, so it may come before or after the `TotemChanged` for the same ring.
+    """
 
     ring: Ring
     nodes: tuple[int, ...]
@@ -76,13 +88,15 @@ class QuorumChanged(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Sent(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to `Multicast`: queued by Corosync (not delivered yet), or "try again"."""
+    """The answer to `Multicast`. If `accepted`, Corosync has queued the message but not delivered it yet; otherwise it
+    said "try again".
+    """
 
     accepted: bool
 
 
 class Paused(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that this process, or Corosync under it, did not run for longer than the token."""
+    """The event that this process, or Corosync under it, did not run for longer than the token timeout."""
 
     gap_ms: int
 

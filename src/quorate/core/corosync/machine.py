@@ -1,25 +1,29 @@
-"""The engine on Corosync, as a pure machine: from closed process groups and quorum's callbacks to `model/engine/group` values.
+"""The Corosync engine as a pure state machine. It turns CPG and quorum callbacks into the events of
+`model/engine/group`.
 
-What Corosync gives: an agreed order of messages and changes within a ring. What it leaves open, and what is decided
-here:
+The engine serves the node's manager process with views (agreed member lists) and ordered messages. Corosync provides an
+agreed order of messages and membership changes within a ring. This module adds the following:
 
-* Its membership changes stepwise, each node may see other steps, and the quorum service tells of a ring on a stream of
-  its own. So after any change the engines *agree*: each freezes its view at the change, waits for the quorum callback
-  of the same ring, and multicasts its *standing*. The view begins, for all at the same place of the order, when a
-  standing told after the same change, with the same ring and members, has come from everyone.
-* Every engine is in the group as long as it runs; whether it has a manager is part of its standing. So all know all
-  views of a ring, and a view id (ring sequence, ring's representative, number in the ring) never comes again.
-* A node that was frozen may have missed messages, though Corosync lets it rejoin. So who came along (`transitional`)
-  is proved: same former view, same number and digest of delivered messages. Everybody else is synchronised anew.
-* Corosync may deliver in a new ring what was queued in the former. So each message names its view and counts there only.
-* A multicast that was accepted is only queued. So a submission ends when it comes back; in the same ring what has not
-  come back by the freeze came back to nobody and is sent again; in a new ring its fate is unknown and said to be.
-* Corosync keeps an engine in the group that does not run. Who does not answer is done without, by a message in the
-  order, until it is heard again.
-* A Corosync that has just started is alone for a moment, also when its neighbours are there. A ring without quorum is
-  no news that soon: a node whose Corosync was killed would stop its services for it.
+* Corosync's membership changes in steps, each node may see different steps, and the quorum service reports a ring on a
+  separate stream. So the engines agree after every change. Each freezes its view, waits for the quorum callback of the
+  same ring, and multicasts its state (`EngineStanding`). The new view begins, at the same point of the order for all,
+  when every member has sent its state after the same change, with the same ring and members.
+* Every engine is in the group as long as it runs, and its state says whether it has a manager. So all engines know all
+  views of a ring, and a view id (ring sequence, ring representative, number within the ring) is never reused.
+* A node that was paused may have missed messages, although Corosync lets it rejoin. So a node is `transitional` only
+  with proof: the same previous view, and the same count and digest of delivered messages. All other nodes are
+  synchronized again.
+* Corosync may deliver in a new ring what was queued in the previous one. So each message names its view and is valid
+  only there.
+* An accepted multicast is only queued, so a submission is complete only when it is delivered back to its sender. If the
+  ring stays the same, a message that was not delivered before the freeze reached nobody and is sent again. In a new
+  ring its fate is unknown, and it is reported as lost.
+* Corosync keeps a stalled engine in the group. An engine that does not answer is excluded by an ordered message until
+  it is heard again.
+* A Corosync that has just started is alone for a moment, even if its peers are up. A ring without quorum is not
+  reported that early, because a node whose Corosync was killed would otherwise stop its services.
 
-The beginning of a view depends on nothing but the group's stream, which is the same for all in a ring.
+The start of a view depends only on the group's stream, which is the same for all nodes in a ring.
 """
 
 from __future__ import annotations
@@ -62,12 +66,12 @@ from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 
 ROOM_BYTES = 32 * 1024 * 1024
 _BACK_OFF_NS = tuple(int(ms * MILLISECOND) for ms in (0.2, 0.5, 1, 2, 5, 10))
-_AGAIN_NS = 500 * MILLISECOND  # an agreement that does not come about is nudged
+_AGAIN_NS = 500 * MILLISECOND  # an agreement that has not completed by then is restarted with a Nudge
 _CONTROL_MAX = 64
 
 
 class _Assembly(msgspec.Struct):
-    """A long message of which the last piece has not come."""
+    """A long message whose last piece has not arrived yet."""
 
     number: int
     parts: list[bytes]
@@ -75,8 +79,12 @@ class _Assembly(msgspec.Struct):
 
 
 class CorosyncGroup:
+    """The engine's state machine: `handle` takes the events of `interface` and returns effects."""
+
     def __init__(self, node: NodeId, token_ms: int = 1000, first_number: int = 0) -> None:
-        """`first_number` for the views of a ring of which nobody knows a former one: above those of a former run."""
+        """`first_number` is the first view number in a ring for which no earlier view is known. It must exceed those of
+        an earlier run.
+        """
         self._node = node
         self._first_number = first_number
         self.epoch = 0  # of the settings
@@ -84,11 +92,11 @@ class CorosyncGroup:
         self._now = 0
         self._effects: list[Effect] = []
         self._hold_until = 0
-        self._young_until = 0  # neighbours of a Corosync that was found may still come
+        self._young_until = 0  # until then, the peers of a newly found Corosync may still join
         self._is_found = False
         self._quorum_ring: Ring | None = None
         self._quorate = False
-        self._incarnation = 0  # of the manager that asked to join; 0: none
+        self._incarnation = 0  # of the manager that asked to join; 0 if there is none
         self._stalled = False
         self._nudges = 0
         self._refusals = 0
@@ -103,28 +111,28 @@ class CorosyncGroup:
         self._silent_ns = max(2 * token_ms, 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
-        """A new handle begins: nothing of the former stream counts."""
+        """Reset the group state for a new handle. Nothing from the previous stream is valid."""
         self._ring: Ring | None = None
         self._ring_nodes: tuple[int, ...] = ()
         self._members: tuple[int, ...] = ()  # engines in the group
-        self._excluded: tuple[int, ...] = ()  # of them, those that do not answer
-        self._mark = 0
+        self._excluded: tuple[int, ...] = ()  # the members that do not answer
+        self._mark = 0  # identifies the last change; the same on all nodes that saw it
         self._standings: dict[int, messages.EngineStanding] = {}
         self._latest = NO_VIEW
         self._frozen = True
         self._frozen_since = 0
-        self._dirty = False
+        self._dirty = False  # whether this node still has to announce its state
         self._assemblies: dict[int, _Assembly] = {}
-        self._serials: dict[int, int] = {}  # of each sender's last message in this view
+        self._serials: dict[int, int] = {}  # serial of each sender's last message in this view
         self._sent_serial = 0
         self._control: list[bytes] = []
-        self._calling: bytes | None = None  # a multicast that Corosync has not taken yet
+        self._calling: bytes | None = None  # a multicast that Corosync has not accepted yet
         self._calling_control = False
         self._waiting_to_send = False
         self._current: group.View | None = None
 
     def _forget_manager(self) -> None:
-        self.view: group.View | None = None  # the manager's
+        self.view: group.View | None = None  # the view that the manager is in
         self._previous = NO_VIEW
         self._delivered = 0
         self._digest = 0
@@ -135,12 +143,12 @@ class CorosyncGroup:
 
     @property
     def ring_nodes(self) -> tuple[int, ...] | None:
-        """Who is in the ring, with a manager or without; None while there is none."""
+        """The nodes in the ring, with or without a manager; None while there is no ring."""
         return None if self._ring is None else self._ring_nodes
 
     @property
     def is_quorate(self) -> bool:
-        """Votequorum's opinion of the present ring."""
+        """Whether votequorum considers the current ring quorate."""
         return self._quorate
 
     def handle(self, event: Event, now: int) -> list[Effect]:
@@ -232,7 +240,10 @@ class CorosyncGroup:
         self._tell(group.SubmissionLost(token=token, cause=cause))
 
     def _leave(self, tell: bool, cause: str = "left") -> None:
-        """The manager is out of the group from the next view on, and hears nothing more."""
+        """Take the manager out of the group from the next view on. It receives no more events.
+
+        If `report_lost` is true, it is first notified that its pending submissions are lost.
+        """
         if not self._incarnation:
             return
         if tell:
@@ -243,7 +254,7 @@ class CorosyncGroup:
         self._nudge()
 
     def _on_lost(self, cause: str) -> None:
-        """Nothing of what Corosync said holds any more. The manager joins again on hearing it."""
+        """Discard all state that came from Corosync. The manager joins again when it is notified."""
         self._is_found = False
         self._quorum_ring = None
         self._report("corosync-lost", cause=cause)
@@ -272,7 +283,8 @@ class CorosyncGroup:
     def _on_ring(self, ring: Ring, nodes: tuple[int, ...]) -> None:
         if ring == self._ring:
             return
-        is_first = self._ring is None and self._mark != 0  # told after the joining that the others saw alone
+        # the first ring arrives after our join, and the others saw only the join
+        is_first = self._ring is None and self._mark != 0
         self._ring = ring
         self._ring_nodes = tuple(sorted(nodes))
         self._standings = {}
@@ -290,7 +302,9 @@ class CorosyncGroup:
         self._announce(now)
 
     def _freeze(self, change: str) -> None:
-        """Deliver nothing more in this view, and agree on the next. `change` is the same text for all who see it."""
+        """Stop delivering in this view, and start agreeing on the next. `change` is the same text on all nodes that see
+        the change.
+        """
         if change:
             self._mark = zlib.crc32(change.encode()) | 1 << 32
         if not self._frozen or not self._frozen_since:
@@ -299,14 +313,14 @@ class CorosyncGroup:
         self._dirty = True
 
     def _announce(self, now: int) -> None:
-        """Tell where this node stands, once quorum has spoken of the same ring."""
+        """Multicast this node's state, once the quorum service has reported the same ring."""
         ring = self._ring
         if not self._dirty or ring is None or self._quorum_ring != ring or self._node not in self._members:
             return
         former = self._current.nodes if self._current is not None else ()
         if now < self._hold_until and not set(former) <= set(self._ring_nodes):
             self._effects.append(SetTimer(name="hold", at=self._hold_until))
-            return  # we slept: it is we who are late, the others are there
+            return  # this node was paused, so the others are probably still there
         if self._current is None and now < self._young_until and not self._quorate and not self._is_awaited:
             self._effects.append(SetTimer(name="hold", at=self._young_until))
             return
@@ -331,10 +345,11 @@ class CorosyncGroup:
 
     @property
     def _is_awaited(self) -> bool:
-        """Whether another engine of the ring had a view, and its manager waits for the next."""
+        """Whether another engine in the ring had a view, so that its manager is waiting for the next."""
         return any(each.previous != NO_VIEW for node, each in self._standings.items() if node != self._node)
 
     def _nudge(self, without: tuple[int, ...] = ()) -> None:
+        """Ask all engines to agree again, excluding the nodes in `without`."""
         if self._ring is not None:
             self._nudges += 1
             self._send_control(messages.Nudge(self._ring.sequence, self._ring.node, self._nudges, without))
@@ -345,7 +360,7 @@ class CorosyncGroup:
         elif name == "hold":
             self._announce(now)
         elif name == "again" and self._frozen:
-            # Something was missed, or a member does not answer: once more.
+            # A message was missed, or a member does not answer. Try again.
             self.counters["agreements_again"] += 1
             silent: tuple[int, ...] = ()
             if now - self._frozen_since > self._silent_ns:
@@ -358,10 +373,10 @@ class CorosyncGroup:
             return
         self._excluded = tuple(sorted({*nudge.without} & {*self._members} - {node}))
         if not nudge.without:
-            self._standings = {}  # who has not told by the next nudge is silent
+            self._standings = {}  # a member that has not answered by the next nudge counts as silent
         self._freeze(f"nudge {node} {nudge.serial}")
         if self._node in self._excluded:
-            self._nudge()  # late, but here
+            self._nudge()  # this node is late but alive
 
     @property
     def _agreeing(self) -> tuple[int, ...]:
@@ -378,7 +393,7 @@ class CorosyncGroup:
             self._install()
 
     def _install(self) -> None:
-        """Begin the new view, if all have told the same."""
+        """Install the new view if all members have sent matching states."""
         agreeing = self._agreeing
         told = [self._standings[member] for member in agreeing if member in self._standings]
         agreed = [each for each in told if each.mark == self._mark and each.members == agreeing]
@@ -412,7 +427,7 @@ class CorosyncGroup:
             self._begin_view(self._current)
 
     def _next_id(self, ring: Ring, agreed: list[messages.EngineStanding]) -> ViewId:
-        """The numbers of a ring's views go on from the last that anybody knows."""
+        """Return the next view id. Numbering within a ring continues from the highest that any member knows."""
         known = [
             each.latest.minor
             for each in agreed
@@ -422,14 +437,14 @@ class CorosyncGroup:
         return ViewId(ring.sequence, ring.node, number)
 
     def _begin_view(self, view: group.View) -> None:
-        """Begin a view for the manager, and tell it."""
+        """Start a view for the manager, and notify it."""
         if (self._previous.counter, self._previous.coordinator) == (view.id.counter, view.id.coordinator):
             self._outgoing.again()
         else:
             for token in self._outgoing.lose_begun():
                 self._tell(group.SubmissionLost(token=token, cause="view-change"))
         if not self._calling_control:
-            self._calling = None  # of the former view
+            self._calling = None  # it belongs to the previous view
         self._previous = view.id
         self._delivered = self._digest = 0
         self.view = view
@@ -443,7 +458,7 @@ class CorosyncGroup:
         except msgspec.DecodeError:
             self._report("garbage", peer=str(node))
             return
-        if node in self._excluded:  # it is there again
+        if node in self._excluded:  # it is answering again
             self._excluded = tuple(other for other in self._excluded if other != node)
             self._freeze(f"heard {node} {zlib.crc32(data)}")
         match packet:
@@ -458,7 +473,7 @@ class CorosyncGroup:
 
     def _on_data(self, node: int, view: ViewId, serial: int, pieces: tuple[messages.SubmissionPiece, ...]) -> None:
         if self.view is None:
-            return  # nobody here to tell
+            return  # there is no manager to deliver to
         if self._frozen or view != self.view.id or node not in self.view.members:
             self.counters["dropped_other_view"] += 1
             return
@@ -483,7 +498,7 @@ class CorosyncGroup:
             self._tell_room()
 
     def _assembled(self, node: int, piece: messages.SubmissionPiece) -> bytes | None:
-        """The whole message if this was its last piece."""
+        """Add a piece to the sender's message. Return the whole message if this was its last piece, or else None."""
         assembly = self._assemblies.get(node)
         if assembly is None or assembly.number != piece.number:
             if piece.is_last:
@@ -506,11 +521,11 @@ class CorosyncGroup:
             self._control.append(messages.encode(packet))
 
     def _send_next(self, now: int) -> None:
-        """One multicast at a time; the answer asks for the next."""
+        """Start the next multicast. Only one is pending at a time, and its `Sent` event triggers the next."""
         if self._waiting_to_send or not self._members:
             return
         if self._calling is not None:
-            pass  # Corosync did not take it the last time
+            pass  # Corosync did not accept it last time
         elif self._control:
             self._calling = self._control.pop(0)
             self._calling_control = True
@@ -537,6 +552,7 @@ class CorosyncGroup:
         self._effects.append(SetTimer(name="send", at=now + pause))
 
     def _tell_room(self) -> None:
+        """Report the free space in the send buffer to the manager, if it has changed significantly."""
         if not self._incarnation:
             return
         room = max(0, ROOM_BYTES - self._outgoing.queued_bytes)
@@ -553,7 +569,7 @@ class CorosyncGroup:
 
 
 def _came_along(other: messages.EngineStanding, mine: messages.EngineStanding) -> bool:
-    """Whether the other node was in the same view before, with the same messages."""
+    """Return whether the other node was in the same previous view and delivered the same messages."""
     return (
         mine.previous != NO_VIEW
         and other.previous == mine.previous

@@ -1,4 +1,9 @@
-"""Messages through Corosync's group: their packets, and what this node has sent until its fate is known."""
+"""The packets that engines exchange through Corosync's process group, and the queue that sends the manager's
+submissions.
+
+A submission is a payload that this node's manager wants delivered to all members of the view (the agreed membership).
+`machine` uses both parts.
+"""
 
 from __future__ import annotations
 
@@ -10,57 +15,53 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.ids import ViewId
 
-# What engines tell each other through Corosync's group, as msgpack.
-# Everything names the view or the ring it belongs to: Corosync may send in a new ring what was queued in the old one.
+# Packets are encoded as msgpack. Each names the view or ring that it belongs to, because Corosync may send in a new
+# ring what was queued in the old one.
 
 FORMAT = 1
 
 
 class EngineStanding(msgspec.Struct, frozen=True, array_like=True, tag="s"):
-    """Where an engine stands at the end of its last view, told when the group has changed.
-
-    `mark` names the change after which it was told. `previous`, `delivered`, `digest`: the last view that its manager
-    was in (none for one that has just joined), how many messages it was delivered there, and a sum over which.
-    `latest`: the last view of all that this engine knows. `incarnation`: 0 without a manager."""
+    """An engine's state at the end of its last view. Each engine multicasts it when the group has changed."""
 
     format: int
     ring_sequence: int
     ring_node: int
-    mark: int
+    mark: int  # identifies the membership change that this message answers
     members: tuple[int, ...]
-    previous: ViewId
-    delivered: int
-    digest: int
-    latest: ViewId
-    first_number: int
+    previous: ViewId  # the last view that the sender's manager was in; NO_VIEW if it has just joined
+    delivered: int  # number of messages delivered in `previous`
+    digest: int  # checksum of those messages
+    latest: ViewId  # the newest view that the sender's engine knows
+    first_number: int  # first view number to use in a ring without a known view
     quorate: bool
-    incarnation: int
+    incarnation: int  # of the sender's manager; 0 if it has none
 
 
 class Nudge(msgspec.Struct, frozen=True, array_like=True, tag="n"):
-    """Something changed at the sender that the group's stream does not show: agree once more, `without` those that do
-    not answer (until they are heard again)."""
+    """A request to agree on a view again, because something changed at the sender that the group's stream does not
+    show.
+    """
 
     ring_sequence: int
     ring_node: int
     serial: int
-    without: tuple[int, ...] = ()
+    without: tuple[int, ...] = ()  # nodes that do not answer; they are excluded until they are heard again
 
 
 class SubmissionPiece(msgspec.Struct, frozen=True, array_like=True):
-    """A submission, or a part of one that is too long for a message. `number` grows by one for each submission of the
-    sender's run."""
+    """A submission, or a part of one that is too long for a single message."""
 
-    number: int
+    number: int  # increases by one with each submission in the sender's run
     is_last: bool
     payload: bytes
 
 
 class Data(msgspec.Struct, frozen=True, array_like=True, tag="d"):
-    """`serial` counts the sender's messages in the view, from one: no gap goes unnoticed."""
+    """A message that carries pieces of submissions."""
 
     view: ViewId
-    serial: int
+    serial: int  # counts the sender's messages in the view from 1, so that gaps are detected
     pieces: tuple[SubmissionPiece, ...]
 
 
@@ -75,17 +76,16 @@ def encode(packet: Packet) -> bytes:
 
 
 def decode(data: bytes) -> Packet:
-    """The packet that the bytes hold. Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a packet. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_decoder, data)
 
 
-# What the manager asked to send, until its fate is known.
-#
-# Decided here: cutting into pieces, several small submissions in one message when they wait, how much is under way at
-# once (so that little is in doubt at a change), what is sent again and what is lost. "Queued by Corosync" proves
-# nothing: a submission ends when it comes back.
+# The send queue holds each submission until its fate is known. It splits long submissions into pieces, batches small
+# ones that are waiting, and limits the data in flight so that little is in doubt at a view change. It also decides what
+# is sent again and what is lost. Being queued by Corosync proves nothing: a submission is complete only when it is
+# delivered back to this node.
 
-MESSAGE_BYTES = 60_000  # Corosync takes up to 64 KiB well; larger ones block it
+MESSAGE_BYTES = 60_000  # Corosync handles up to 64 KiB well; larger messages block it
 FLIGHT_BYTES_MAX = 240_000
 FLIGHT_MESSAGES_MAX = 32
 _PIECE_OVERHEAD = 16
@@ -98,14 +98,14 @@ class _Submission(msgspec.Struct):
 
 
 class Outgoing:
-    """FIFO of one manager's session."""
+    """The FIFO send queue of one manager session."""
 
     def __init__(self) -> None:
         self._last_number = 0
-        self._waiting: deque[_Submission] = deque()  # the first may be sent in part
+        self._waiting: deque[_Submission] = deque()  # the first may be partly sent
         self._offset = 0
         self._sent: deque[_Submission] = deque()
-        self._flight: deque[int] = deque()  # sizes of the messages that have not come back
+        self._flight: deque[int] = deque()  # sizes of the messages that have not been delivered back yet
         self._flight_bytes = 0
         self.queued_bytes = 0
 
@@ -123,14 +123,14 @@ class Outgoing:
         )
 
     def next_pieces(self) -> tuple[SubmissionPiece, ...]:
-        """The content of the next message. It counts as under way from now on."""
+        """Return the content of the next message, and count that message as in flight."""
         pieces: list[SubmissionPiece] = []
         room = MESSAGE_BYTES
         while self._waiting and (room > _PIECE_OVERHEAD or not pieces):
             first = self._waiting[0]
             left = len(first.payload) - self._offset
             if pieces and left + _PIECE_OVERHEAD > room:
-                break  # a small one is not cut to fill up a message
+                break  # do not split a small submission just to fill a message
             end = self._offset + min(left, room - _PIECE_OVERHEAD)
             is_last = end == len(first.payload)
             pieces.append(SubmissionPiece(first.number, is_last, first.payload[self._offset : end]))
@@ -145,12 +145,14 @@ class Outgoing:
         return tuple(pieces)
 
     def came_back(self) -> None:
-        """One of this node's messages has been delivered in the view it was sent in."""
+        """Free the window slot of the oldest message in flight, which was delivered in the view in which it was sent."""
         if self._flight:
             self._flight_bytes -= self._flight.popleft()
 
     def delivered(self, number: int) -> int | None:
-        """The token of the submission that has come back whole."""
+        """Remove a submission that has been delivered in full and return its token, or None if it is not the oldest one
+        sent.
+        """
         if not self._sent or self._sent[0].number != number:
             return None
         done = self._sent.popleft()
@@ -158,7 +160,9 @@ class Outgoing:
         return done.token
 
     def again(self) -> None:
-        """All that has not come back is to be sent again, from its beginning (same ring: nobody has it)."""
+        """Queue all undelivered submissions again from their start. This is for a new view in the same ring, where no
+        node has received them.
+        """
         self._waiting.extendleft(reversed(self._sent))
         self._sent.clear()
         self._offset = 0
@@ -166,7 +170,9 @@ class Outgoing:
         self._flight_bytes = 0
 
     def lose_begun(self) -> list[int]:
-        """Tokens of all that was sent, even in part: somebody may have it. The rest stays."""
+        """Drop the submissions that were sent, even in part, and return their tokens. Some node may have received them.
+        The others stay queued.
+        """
         lost = list(self._sent)
         if self._offset:
             lost.append(self._waiting.popleft())

@@ -1,20 +1,23 @@
-"""The detector's judgement: what is wrong, as a pure function of what was seen of nodes and addresses. The looks are `host/detector`.
+"""The rules of the split-brain detector: a pure function from observations of nodes and virtual IPs to findings.
+
+The probes that make the observations are in `host/detector`.
 
 | Code | State | When |
 |---|---|---|
-| split-brain | split brain | a standby holds the address while the primary and all its services live |
-| duplicate-address | split brain | two cards answer for one address |
-| two-holders | split brain | two nodes say that they hold one address |
-| two-dcs | split brain | two nodes each say that they are the DC |
-| two-lock-holders | split brain | two nodes say that they hold one lock |
-| standby-holds | warning | a standby holds the address, and the primary or one of its services does not live |
-| stranger-holds | warning | a card that is no node's answers for the address |
-| nobody-holds | warning | nobody has the address |
-| dc-unclear | warning | the nodes name different DCs, though not two name themselves |
+| split-brain | split brain | a standby holds the address while the primary and all its services are alive |
+| duplicate-address | split brain | two NICs answer for one address |
+| two-holders | split brain | two nodes report that they hold one address |
+| two-dcs | split brain | two nodes each report that they are the DC |
+| two-lock-holders | split brain | two nodes report that they hold one lock |
+| standby-holds | warning | a standby holds the address, and the primary or one of its services is not alive |
+| stranger-holds | warning | a NIC that belongs to no node answers for the address |
+| nobody-holds | warning | no node holds the address |
+| dc-unclear | warning | the nodes name different DCs, but no two name themselves |
 | node-silent, service-silent | warning | a node, or a service of a live primary, does not answer |
-| look-failed | unknown | a look could not be taken, or does not tell who holds an address |
+| look-failed | unknown | a probe failed, or does not show which node holds an address |
 
-Split brain needs proof: what is unknown never counts for it. What could not be seen is told, and is never "all well".
+Split brain needs proof, so an unknown value never counts towards it. A failed probe is reported, and never counts as
+healthy.
 """
 
 from __future__ import annotations
@@ -26,7 +29,8 @@ import msgspec
 
 from quorate.model.sentences import Said, say
 
-# What one look from outside has seen, as values. Unknown is a value of its own: a look that failed has seen nothing.
+# The observations of one round of probes from outside the cluster. Unknown is a separate value, because a failed probe
+# proves nothing.
 
 
 class Truth(enum.Enum):
@@ -38,37 +42,37 @@ class Truth(enum.Enum):
 class Role(enum.Enum):
     PRIMARY = "primary"
     STANDBY = "standby"
-    ANY = "any"  # no node is preferred: two holders are wrong, which one is not
+    ANY = "any"  # no node is preferred: two holders are an error, but either node may be the holder
 
 
 class NodeSeen(msgspec.Struct, frozen=True, kw_only=True):
-    """`services` by name. `has_shared`: one of them was asked at a floating address, where another node may have answered.
-    `holds`: by address, as the node itself says (a command on it). `dc`: whom it names as DC; "" nobody, None: it was not
-    asked or did not say. `locks`: by name, whether it says that it holds it."""
+    """What the probes observed of one node."""
 
     name: str
     role: Role = Role.ANY
     alive: Truth = Truth.UNKNOWN
     macs: frozenset[str] = frozenset()
-    services: Mapping[str, Truth] = msgspec.field(default_factory=dict)
-    has_shared: bool = False
+    services: Mapping[str, Truth] = msgspec.field(default_factory=dict)  # whether each service answers, by name
+    has_shared: bool = False  # a service was probed at a virtual IP, where another node may have answered
+    # by address, as a command on the node reports
     holds: Mapping[str, Truth] = msgspec.field(default_factory=dict)
+    # the node that it names as DC; "" for none, None if it was not asked or did not answer
     dc: str | None = None
+    # whether it reports that it holds each lock, by name
     locks: Mapping[str, Truth] = msgspec.field(default_factory=dict)
 
 
 class AddressSeen(msgspec.Struct, frozen=True, kw_only=True):
-    """A floating address. `macs`: all that answered for it. `could_ask`: False when nobody could be asked on the network itself.
-    `primary`: who should hold it, where that is not the role's matter."""
+    """What the probes observed of one virtual IP (floating IP)."""
 
     address: str
-    macs: frozenset[str] = frozenset()
-    could_ask: bool = True
-    primary: str = ""
+    macs: frozenset[str] = frozenset()  # all MAC addresses that answered for it
+    could_ask: bool = True  # False if it could not be probed on its own network
+    primary: str = ""  # the node that should hold it, if the roles do not determine that
 
 
 class ProbeFailure(msgspec.Struct, frozen=True, kw_only=True):
-    """A look that could not be taken."""
+    """A probe that could not be run."""
 
     subject: str
     what: str
@@ -89,18 +93,18 @@ class PluginState(enum.IntEnum):
     UNKNOWN = 3
 
 
-_VIRTUAL_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")  # RFC 5798: of whoever is master, then the router's id
+# RFC 5798: the current master's MAC; the router id follows
+_VIRTUAL_MACS = ("00:00:5e:00:01:", "00:00:5e:00:02:")
 _WEIGHT = {PluginState.OK: 0, PluginState.UNKNOWN: 1, PluginState.WARNING: 2, PluginState.SPLIT_BRAIN: 3}
 
 
 class Judgement(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that the detector has found. `subject` is an address, a lock or a node. The words of `what` and `remedy` are in
-    `quorate.model.words`."""
+    """One finding of the detector. The texts of `what` and `remedy` are in `quorate.model.words`."""
 
     state: PluginState
     code: str
-    subject: str
-    what: Said
+    subject: str  # an address, a lock or a node
+    what: Said  # the description of the problem
     remedy: Said = ""
     nodes: tuple[str, ...] = ()
 
@@ -114,7 +118,7 @@ def worst(findings: Sequence[Judgement]) -> PluginState:
 
 
 def judge(seen: Observation) -> tuple[Judgement, ...]:
-    """The worst first, then in the order of nodes and addresses."""
+    """Return the findings for an observation: the worst first, then in the order of nodes and addresses."""
     findings: list[Judgement] = []
     for address in seen.addresses:
         findings += _address(address, seen.nodes)
@@ -139,7 +143,7 @@ def _worst_first(findings: Iterable[Judgement]) -> tuple[Judgement, ...]:
 
 
 def holders(address: AddressSeen, nodes: Sequence[NodeSeen]) -> tuple[str, ...]:
-    """Nodes that certainly hold the address: by their own word, or by their card's answer."""
+    """Return the nodes that certainly hold the address, because they report it or their NIC answers for it."""
     return tuple(
         node.name for node in nodes if node.holds.get(address.address) is Truth.YES or (node.macs & address.macs)
     )
@@ -192,7 +196,8 @@ def _is_primary(node: NodeSeen, address: AddressSeen) -> bool:
 
 
 def _twice(address: AddressSeen, named: Sequence[NodeSeen], strangers: frozenset[str]) -> Iterator[Judgement]:
-    # Two cards of one node answer for its address on one network as well (the kernel's default); one machine is no duplicate.
+    # By the kernel's default, two NICs of one node on the same network both answer for its address. That is not a
+    # duplicate.
     owners = {node.name for node in named if node.macs & address.macs}
     if len(address.macs) > 1 and (len(owners) + len(strangers) > 1):
         yield Judgement(
@@ -239,7 +244,7 @@ def _standby(address: AddressSeen, node: NodeSeen, primaries: Sequence[NodeSeen]
 
 
 def _serves(node: NodeSeen) -> bool:
-    """Whether a node certainly lives, and so does each of its services."""
+    """Return whether the node and each of its services are certainly alive."""
     are_its_own = not node.has_shared
     return node.alive is Truth.YES and are_its_own and all(truth is Truth.YES for truth in node.services.values())
 
@@ -307,20 +312,23 @@ def _silent(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
 
 class _Known(msgspec.Struct):
     finding: Judgement
-    seen: int = 0  # by so many looks
-    missed: int = 0  # by so many looks in a row
+    seen: int = 0  # number of rounds that saw it
+    missed: int = 0  # number of consecutive rounds that did not
 
 
 class Confirmation:
-    """A finding is told once so many looks have seen it, and forgotten once so many in a row have not: a takeover under way is
-    no alarm, and a trouble that comes and goes is not all well."""
+    """A filter that debounces findings over several rounds of probes.
+
+    A finding is confirmed once `rounds` rounds have seen it, and is forgotten once as many consecutive rounds have not.
+    So a failover in progress raises no alarm, and an intermittent problem does not count as healthy.
+    """
 
     def __init__(self, looks: int) -> None:
         self._looks = max(1, looks)
         self._known: dict[tuple[str, str, tuple[str, ...]], _Known] = {}
 
     def take(self, findings: Sequence[Judgement]) -> None:
-        """Those of one more look."""
+        """Add the findings of one more round of probes."""
         for known in self._known.values():
             known.missed += 1
         for key, finding in {finding.key: finding for finding in findings}.items():
@@ -338,5 +346,5 @@ class Confirmation:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether another look may change what is told."""
+        """Whether another round may change the confirmed findings."""
         return any(known.seen < self._looks or known.missed for known in self._known.values())

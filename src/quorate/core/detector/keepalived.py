@@ -1,8 +1,9 @@
-"""Mismatches between the keepalived.conf files of nodes: what makes both of them master, found before it happens. Pure.
+"""Checks of the nodes' keepalived.conf files for mismatches that would make two nodes master. The split-brain detector
+uses them; there is no I/O here.
 
-Instances belong together that have a name, or a floating address, in common on two nodes. Of those, virtual_router_id, VRRP
-version, authentication, advertisement interval and addresses must be equal; priorities must differ or one must be master.
-Each finding is a warning: what it does shows by the addresses.
+VRRP instances on two nodes belong together if they share a name or a virtual IP. They must then have the same
+virtual_router_id, VRRP version, authentication, advertisement interval and addresses. Their priorities must differ, or
+only one may be master. Each finding is a warning, because an actual split brain shows in the probes of the addresses.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from quorate.model.sentences import Said, Sentence, say
 
 
 def compare(configurations: Mapping[str, KeepalivedConf]) -> tuple[Judgement, ...]:
-    """`configurations` by node."""
+    """Return the findings within each configuration and between each pair. `configurations` is keyed by node name."""
     findings: list[Judgement] = []
     names = list(configurations)
     for node in names:
@@ -27,8 +28,10 @@ def compare(configurations: Mapping[str, KeepalivedConf]) -> tuple[Judgement, ..
 
 
 def primaries(configurations: Mapping[str, KeepalivedConf]) -> dict[str, str]:
-    """Each floating address and the node that should hold it: of highest priority; "" where several have it, or where that one
-    leaves the address to who has it."""
+    """Map each virtual IP to the node that should hold it, which is the one with the highest priority.
+
+    The value is "" if several nodes have that priority, or if that node does not preempt the current holder.
+    """
     best: dict[str, list[tuple[int, str, bool]]] = {}
     for node, configuration in configurations.items():
         for instance in configuration.instances:
@@ -112,13 +115,13 @@ def _between(one: str, ours: Sequence[Instance], other: str, theirs: Sequence[In
 
 
 def _pair(one: str, mine: Instance, other: str, partner: Instance) -> Iterator[Judgement]:
-    """Two nodes with an instance of the same name."""
+    """Yield the findings for two instances that belong together."""
     for code, what, remedy in (*_differences(one, mine, other, partner), *_conflicts(one, mine, other, partner)):
         yield _finding(code, mine.name, what, remedy, (one, other))
 
 
 def _differences(one: str, mine: Instance, other: str, partner: Instance) -> Iterator[tuple[str, Sentence, Sentence]]:
-    """What must be equal and is not."""
+    """Yield (code, description, remedy) for each setting that must be equal and is not."""
     name = mine.name
     if mine.router_id != partner.router_id:
         ours, theirs = _shown(mine.router_id), _shown(partner.router_id)
@@ -153,7 +156,7 @@ def _differences(one: str, mine: Instance, other: str, partner: Instance) -> Ite
 
 
 def _conflicts(one: str, mine: Instance, other: str, partner: Instance) -> Iterator[tuple[str, Sentence, Sentence]]:
-    """What is right on each node by itself."""
+    """Yield (code, description, remedy) for settings that are valid on each node alone but conflict with each other."""
     if mine.state == partner.state == "MASTER" and mine.priority == partner.priority:
         what = say("vrrp.both-master", instance=mine.name, one=one, other=other, priority=mine.priority)
         yield "both-master", what, say("vrrp.make-one-backup")

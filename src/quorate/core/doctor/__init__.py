@@ -1,7 +1,11 @@
-"""The doctor: how the cluster stands (`verdict`), and what is missing for it to be safe (`examine`). Pure: others gather the facts.
+"""The doctor: the health checks of a cluster. It does no I/O; callers gather the facts.
 
-`examine(facts)` goes through all rules in turn. It gives what was found, first what is down, then the worst, without what the operator has
-accepted. Every code stands in `CODES`; what it means is in `quorate.model.words`, and the page docs/doctor.md is checked against it.
+`verdict` summarizes the cluster's current state as a list of points. `examine` runs all rules and reports what the
+cluster lacks to be safe. It returns outages first and then the other findings by severity, and sets aside those that
+the operator has accepted.
+
+Every finding code is listed in `CODES`. Its explanation is in `quorate.model.words`, and docs/doctor.md is checked
+against it.
 """
 
 from __future__ import annotations
@@ -132,17 +136,19 @@ CODES = (
     storage.NFS_CLIENTS,
     "accepted-unknown",
 )
-OF_THE_LOG = ("wire-", "cause-")  # codes of troubles on the network, as in the log
+OF_THE_LOG = ("wire-", "cause-")  # network problems keep the codes that they have in the log
 
 
 def meaning(code: str) -> Sentence:
+    """Return the localized explanation of a finding code."""
     return say(f"findings.{code}", days=fencing.TEST_DAYS_MAX)
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
-    """All findings of one examination. `accepted` has the findings that somebody lives with, each with the reason."""
+    """All findings of one examination."""
 
     findings: tuple[Finding, ...]
+    # the findings that the operator has accepted, each with the reason
     accepted: tuple[tuple[Finding, str], ...] = ()
 
     @property
@@ -151,6 +157,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def examine(facts: Facts) -> Diagnosis:
+    """Run all rules, and return their findings: outages first, then by severity."""
     facts = storage.relevant(facts)
     stance, points = stance_of(facts), outages.points(facts)
     found = [
@@ -192,8 +199,7 @@ def examine(facts: Facts) -> Diagnosis:
         for code in unknown
     ]
     return Diagnosis(
-        findings=tuple(
-            sorted(left, key=lambda finding: (not finding.is_down, -finding.severity))
-        ),  # stable: the rules' own order within
+        # The sort is stable, so equal findings keep the order of the rules.
+        findings=tuple(sorted(left, key=lambda finding: (not finding.is_down, -finding.severity))),
         accepted=tuple((finding, reasons[finding.code]) for finding in accepted),
     )

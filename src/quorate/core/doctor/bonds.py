@@ -1,5 +1,7 @@
-"""Findings about what services depend on: those bound to a fence device, those that start before the file system with their data, and
-databases whose data stays behind.
+"""The doctor's findings about dependencies of services.
+
+It reports services that depend on a fence device, services that may start before the file system with their data, and
+databases whose data does not move with them in a failover.
 """
 
 from __future__ import annotations
@@ -23,15 +25,17 @@ _MOUNTS = "Filesystem"
 
 
 class Bond(msgspec.Struct, frozen=True, kw_only=True):
-    """A constraint or group (`by`) that lets a service run only where, or only after, a fence device does."""
+    """A constraint or group that lets a service run only where, or only after, a fence device runs."""
 
-    by: str
+    by: str  # id of the constraint or group
     service: str
     device: str
 
 
 class Early(msgspec.Struct, frozen=True, kw_only=True):
-    """A service with a `path` on the file system that the resource `disk` mounts, and nothing that starts it afterwards."""
+    """A service that uses a `path` on the file system that the resource `disk` mounts, but is not ordered after that
+    resource.
+    """
 
     service: str
     disk: str
@@ -66,7 +70,9 @@ def findings(facts: Facts) -> Iterator[Finding]:
 
 
 def bonds_to_devices(cib: Cib) -> tuple[Bond, ...]:
-    """The first service and the first device of each constraint or group."""
+    """Return each constraint or group that makes a service depend on a fence device, with the first such service and
+    device.
+    """
     devices = {each.get("id", "") for each in all_primitives(cib) if kind_of(cib, each)[0] == "stonith"}
     if not devices:
         return ()
@@ -80,7 +86,10 @@ def bonds_to_devices(cib: Cib) -> tuple[Bond, ...]:
 
 
 def _dependences(cib: Cib) -> Iterator[tuple[str, Iterable[str], Iterable[str]]]:
-    """(constraint or group, who depends, on whom): what must run together, or one after the other. Within sets it goes either way."""
+    """Yield (constraint or group, dependents, prerequisites) for resources that must run together or in order.
+
+    Within resource sets, the dependency counts in both directions.
+    """
     resources = cib.section("resources")
     for group in resources.iter("group") if resources is not None else ():
         members = [each.get("id", "") for each in group.iterchildren("primitive")]
@@ -105,8 +114,11 @@ def _is_constraint(cib: Cib, name: str) -> bool:
 
 
 def started_early(cib: Cib) -> tuple[Early, ...]:
-    """The services that may start before the file system with their data. For each, its first such path on a file system of the cluster
-    counts, by the nearest mount point above it."""
+    """Return the services that may start before the file system with their data.
+
+    For each service, the first such path is reported. A path belongs to the nearest cluster-managed mount point above
+    it.
+    """
     services = [each for each in all_primitives(cib) if kind_of(cib, each)[0] != "stonith"]
     mounts: dict[str, list[str]] = {}
     for each in services:
@@ -128,14 +140,14 @@ def started_early(cib: Cib) -> tuple[Early, ...]:
 
 
 def _paths(cib: Cib, primitive: Element) -> Iterator[str]:
-    """Absolute ones in its parameters."""
+    """Yield the absolute paths in the primitive's parameters."""
     for value in parameters_of(cib, primitive).values():
         if value.startswith("/") and not value.startswith("//") and len(value.split()) == 1:
             yield normpath(value)
 
 
 def _mounted_at(mounts: Mapping[str, list[str]], path: str, name: str) -> list[str]:
-    """What mounts the file system that the path is on. Nothing where that is the resource itself."""
+    """Return the resources that mount the file system of `path`, or nothing if that is the resource `name` itself."""
     above = path
     while above != "/":
         if above in mounts:
@@ -148,7 +160,7 @@ def _mounted_at(mounts: Mapping[str, list[str]], path: str, name: str) -> list[s
 
 
 def _later(after: Mapping[str, set[str]], first: str) -> set[str]:
-    """All that is started after it, directly or not."""
+    """Return all resources that are started after `first`, directly or indirectly."""
     found: set[str] = set()
     waiting = [first]
     while waiting:
@@ -158,7 +170,8 @@ def _later(after: Mapping[str, set[str]], first: str) -> set[str]:
     return found
 
 
-# Finding about databases whose data stays behind: each node has files of its own, so after a takeover other data is served.
+# The finding for a database whose data stays behind: each node has its own files, so different data is served after a
+# failover.
 
 DATA_STAYS = "data-stays"
 _AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
@@ -175,7 +188,7 @@ _UNITS = (
     "mongod",
     "influxdb",
 )
-# What brings the data along: a mount, or a disk below it
+# Agents that move the data with the service: a mount, or a disk below it.
 _DISKS = frozenset(
     {"Filesystem", "drbd", "LVM", "LVM-activate", "ZFS", "Raid1", "mdraid", "ManageRAID", "makeRAID", "iscsi"}
 )
@@ -201,8 +214,10 @@ def data_left_behind(facts: Facts) -> Iterator[Finding]:
 
 
 def left_behind(cib: Cib, primitives: Iterable[Element]) -> tuple[str, ...]:
-    """Databases among `primitives` of which one instance runs, and nothing that brings its data along. Instances of clones and bundles are
-    more than one, and copy their data themselves."""
+    """Return the single-instance databases among `primitives` that depend on no resource that moves their data.
+
+    Clones and bundles have several instances, which replicate their data themselves.
+    """
     single = [each for each in primitives if next(each.iterancestors("clone", "master", "bundle"), None) is None]
     found = [each.get("id", "") for each in single if _is_database(cib, each)]
     if not found:
@@ -219,7 +234,7 @@ def _is_database(cib: Cib, primitive: Element) -> bool:
 
 
 def _needed(cib: Cib, name: str) -> set[str]:
-    """All that it must run with or after, directly or not, and its group."""
+    """Return all resources that this one must run with or after, directly or indirectly, and the members of its group."""
     found = {name, *primitives_in(cib, top_of(cib, name))}
     waiting = list(found)
     bonds = [

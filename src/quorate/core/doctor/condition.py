@@ -1,7 +1,9 @@
-"""How each resource stands: its state as a whole, and whether it serves. The same for the verdict, the doctor, the console and the metrics.
+"""The overall state of each resource, and whether it is serving. The health summary, the doctor, the console and the
+metrics all use this.
 
-Decided here: a group serves when all of it serves that should run; a clone or a bundle when one instance does, and a promotable clone when
-that is promoted. How many instances there should be is the scheduler's business: a clone is `partly` running when one of them has failed.
+A group is serving when all its members that should run are serving. A clone or a bundle is serving when one instance
+is; in a promotable clone that instance must be promoted. The scheduler decides how many instances there should be, so a
+clone is `partly` running only when an instance has failed.
 """
 
 from __future__ import annotations
@@ -21,12 +23,14 @@ _WORST: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")
 
 
 def with_failures(ws: WorkingSet) -> frozenset[str]:
-    """Names in the history of what has failed on a node that is here. A probe that says "cannot run here" is no failure."""
+    """Return the history ids of the resources that have failed on an online node. A probe that reports "cannot run
+    here" is not a failure.
+    """
     return frozenset(each.history_id for each in ws.failures if each.node.online and not is_masked_probe(each))
 
 
 def parts_of(rsc: Resource) -> Iterator[Resource]:
-    """What is directly in it, without the connections that a bundle implies."""
+    """Yield the direct children of a resource, without the remote connections that a bundle implies."""
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         for replica in rsc.bundle.replicas:
             yield from _parts_of_replica(replica)
@@ -39,12 +43,14 @@ def _parts_of_replica(replica: BundleReplica) -> list[Resource]:
 
 
 def is_disabled(rsc: Resource) -> bool:
-    """Somebody keeps it from running, or from being promoted."""
+    """Return whether target-role keeps the resource from running or from being promoted."""
     return rsc.target_role is Role.STOPPED or (rsc.target_role is Role.UNPROMOTED and rsc.top.promotable)
 
 
 def wanted_parts(group: Resource) -> list[Resource]:
-    """Those of a group that should run: in an ordered one, what comes after a disabled one waits for it."""
+    """Return the members of a group that should run. In an ordered group, those after a disabled member wait for it and
+    are left out.
+    """
     found: list[Resource] = []
     for part in group.children:
         if not is_disabled(part) or part.running_on:
@@ -55,7 +61,7 @@ def wanted_parts(group: Resource) -> list[Resource]:
 
 
 def state_of(rsc: Resource, failures: Collection[str]) -> State:
-    """The state of a resource as a whole. `failures` is `with_failures` of its working set."""
+    """Return the overall state of a resource. `failures` is `failed_resource_ids` of its working set."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return _of_primitive(rsc, rsc.history_id in failures)
     if rsc.kind is ResourceVariant.GROUP:
@@ -76,7 +82,8 @@ def _of_primitive(rsc: Resource, has_failed: bool) -> State:
         return "disabled"
     if has_failed:
         return "failed"
-    return "starting" if rsc.is_looked_for else "stopped"  # a new one is started when it is known to run nowhere
+    # a new resource is started once the probes show that it runs nowhere
+    return "starting" if rsc.is_looked_for else "stopped"
 
 
 def _of_group(states: list[State]) -> State:
@@ -129,12 +136,12 @@ def _wants_promoted(rsc: Resource) -> bool:
 
 
 def lacks_promoted(rsc: Resource) -> bool:
-    """One of its instances should be promoted, and none is."""
+    """Return whether an instance of the resource should be promoted and none is."""
     return _wants_promoted(rsc) and all(current_role(part) is not Role.PROMOTED for part in parts_of(rsc))
 
 
 def culprit(rsc: Resource) -> Resource | None:
-    """The part of a group because of which it does not serve; None: it is no group, or all of it serves."""
+    """Return the first member that keeps a group from serving, or None if it is not a group or all members are serving."""
     return (
         next((part for part in wanted_parts(rsc) if not serves(part)), None)
         if rsc.kind is ResourceVariant.GROUP

@@ -1,8 +1,9 @@
-"""What it costs that nodes leave, or rest: quorum, and services that then run nowhere. From that follow the objections to a reload and to
-an update.
+"""The impact of nodes leaving or going into standby: lost quorum, and services that would then run nowhere.
 
-Nothing is guessed: the rights are asked for quorum, and the scheduler for the services, each with the cluster as it will be. A service
-that goes on elsewhere, or that is left running because it is not managed, costs nothing. Fencing devices are no services.
+The objections to a reload and to an update are derived from this. Nothing is guessed: the quorum rules and the
+scheduler are both run on the cluster as it would be afterwards. A service that continues elsewhere, or keeps running
+because it is unmanaged, is not lost. Fence devices do not count as services. An arbiter is a tie-breaker outside the
+cluster, and may have votes.
 """
 
 from __future__ import annotations
@@ -30,20 +31,19 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import agreed_in
 
-NAMED_MAX = 8  # services in a sentence
+NAMED_MAX = 8  # services named in one message
 
 
 class Cost(msgspec.Struct, frozen=True, kw_only=True):
-    """`members` of `nodes` are left. `quorum`: it is lost by this. `arbiters`: it is kept only with their votes, which those who are left
-    will ask for. `services`: they run, and would run nowhere. `primaries`: nodes whose programs lose the keys that they have won in the
-    store."""
+    """The impact of some nodes leaving the cluster."""
 
-    members: int
-    nodes: int
-    quorum: bool = False
+    members: int  # number of members that remain
+    nodes: int  # total number of nodes
+    quorum: bool = False  # whether quorum is lost
+    # quorum is kept only with these arbiters' votes, which the remaining nodes will request
     arbiters: tuple[str, ...] = ()
-    services: tuple[str, ...] = ()
-    primaries: tuple[str, ...] = ()
+    services: tuple[str, ...] = ()  # services that run now and would run nowhere
+    primaries: tuple[str, ...] = ()  # nodes whose programs lose the keys that they have won in the store
 
     @property
     def is_harmless(self) -> bool:
@@ -51,7 +51,7 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def said(self) -> Sentence:
-        """The cost as a sentence, as in "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
+        """The impact as a localized message, such as "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
         left = (
             say("doctor.members-left", members=self.members, nodes=self.nodes)
             if self.members
@@ -63,7 +63,7 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def losses(self) -> Said:
-        """What is lost, in words; "" when it is harmless."""
+        """A localized message that lists what is lost; "" if nothing is."""
         quorum = say("doctor.quorum-lost") if self.quorum else ""
         stopped = say("doctor.services-stop", services=_shown(self.services)) if self.services else ""
         losses = [
@@ -82,8 +82,11 @@ def cost_of_leaving(
     now: int,
     silent: Collection[str] = (),
 ) -> Cost:
-    """`settings` None: they cannot be read, and a plain majority counts. `silent`: arbiters that do not help, as the caller has found out.
-    In maintenance mode nothing rests on quorum."""
+    """Return the impact of the nodes in `leaving` shutting down.
+
+    If `settings` is None, they could not be read and a simple majority is assumed. `silent` has the arbiters that the
+    caller has found to be unavailable. In maintenance mode nothing depends on quorum.
+    """
     left = [node.name for node in status.nodes if node.manager and node.name not in leaving]
     quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent)
     after = deepcopy(cib.root)
@@ -101,7 +104,7 @@ def cost_of_leaving(
 
 
 def services_lost_by_rest(cib: Cib, resting: Collection[str], now: int) -> tuple[str, ...]:
-    """What would run nowhere with these nodes in standby."""
+    """Return the services that would run nowhere if these nodes were in standby."""
     after = deepcopy(cib.root)
     for name in resting:
         give(after, name, "standby", "on")
@@ -119,7 +122,7 @@ def quorum_without(
     now: int,
     silent: Collection[str] = (),
 ) -> tuple[bool, tuple[str, ...]]:
-    """Whether those who are left have quorum, and the arbiters that they will ask for it."""
+    """Return whether the remaining nodes have quorum, and the arbiters whose votes they need for it."""
     left = [node.name for node in status.nodes if node.manager and node.name not in leaving]
     if not status.quorate or not left:
         return False, ()
@@ -131,7 +134,9 @@ def quorum_without(
 
 
 def _to_be_asked(status: protocol.StatusReply, settings: Settings | None, silent: Collection[str]) -> dict[str, int]:
-    """Arbiters that vote, have granted nothing yet, and have not refused when they were asked last -> their votes."""
+    """Return the votes, by name, of the voting arbiters that have granted nothing yet and did not refuse the last
+    request.
+    """
     weights = {each.name: each.weight for each in settings.arbiters} if settings is not None else {}
     return {
         each.name: weights.get(each.name, 1)
@@ -146,14 +151,15 @@ def _to_be_asked(status: protocol.StatusReply, settings: Settings | None, silent
 def _keeps_quorum(
     cib: Cib, status: protocol.StatusReply, settings: Settings | None, left: Collection[str], now: int
 ) -> bool:
-    """Whether these nodes have it when the others have left."""
+    """Return whether the `remaining` nodes have quorum after the others have left."""
     votes = {node.name: node.votes for node in status.nodes}
     granted = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.manager))
     agreed = agreed_in(cib)
     if settings is None:
         is_pair = agreed is not None and agreed.quorum.two_node
         return is_pair or 2 * (sum(votes[name] for name in left) + granted) > status.expected_votes
-    from quorate.core.manager.configuration import ManagerConfiguration  # the whole manager: only here is it needed
+    # imports the whole manager, which is needed only here
+    from quorate.core.manager.configuration import ManagerConfiguration
 
     counted = settings if agreed is None else agreed.over(settings)
     electorate = last_man.current(ManagerConfiguration.of(counted, "").electorate, cib)
@@ -170,14 +176,15 @@ def _keeps_quorum(
 
 
 def _lost(before: etree._Element, after: etree._Element, now: int, everything: bool = False) -> tuple[str, ...]:
-    """The services that stop between `before` and `after`, by the names that people gave: a group that stops as a whole is one."""
+    """Return the services that stop between `before` and `after`, by their configured names. A group that stops
+    entirely is named once.
+    """
     present = unpack(before, now)
     running = {
         plain_name(part) for part in _parts(present) if part.running_on and part.managed and not part.is_fencing_device
     }
-    running -= {
-        plain_name(part) for part in _parts(present) if target_role(part) is Role.STOPPED
-    }  # somebody has just stopped it
+    # Leave out the services that the operator has just stopped.
+    running -= {plain_name(part) for part in _parts(present) if target_role(part) is Role.STOPPED}
     going_on: set[str] = set()
     if not everything:
         then = schedule(after, now).working_set
@@ -197,12 +204,12 @@ def _parts(ws: WorkingSet) -> Iterator[Resource]:
 
 
 def plain_name(part: Resource) -> str:
-    """All instances of a clone are one service."""
+    """Return the resource's id without an instance number, because all instances of a clone are one service."""
     return part.id.partition(":")[0]
 
 
 def give(root: etree._Element, node: str, name: str, value: str) -> None:
-    """A transient attribute in place of whatever the node has of that name."""
+    """Set a transient node attribute in a CIB tree, and remove all other attributes of that name from the node."""
     for path in ("configuration/nodes/node", "status/node_state"):
         for element in root.iterfind(path):
             if element.get("uname") != node:
@@ -223,12 +230,13 @@ def _shown(names: tuple[str, ...]) -> tuple[Said, ...]:
     return names if len(names) <= NAMED_MAX else (*names[:NAMED_MAX], say("doctor.more", count=len(names) - NAMED_MAX))
 
 
-# Whether a node may be without its engine for a moment, as while it is reloaded: nothing else is under way, and the others do without it.
-# Not decided here: whether a transition runs (the DC says that), and which node goes first (they ask for it in the log).
+# During a reload, a node is without its engine (its membership process) for a moment. That is allowed if nothing else
+# is in progress and the other nodes can do without it. The DC, not this code, reports whether a transition is running,
+# and the nodes settle through the log which of them goes first.
 
 
 def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
-    """Why not now, in a sentence; "" when it may."""
+    """Return a localized message that says why this node may not be reloaded now, or "" if it may."""
     shut_out = (
         {node.name for node in status.nodes if not node.knows_remotes and not node.synced} if remote_names(cib) else ()
     )
@@ -241,15 +249,14 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     members = [node for node in here if node.manager]
     left = [node.name for node in members if node.name != status.node]
     arbiters = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
-    hoped = msgspec.structs.replace(
-        status, votes=sum(node.votes for node in members) + arbiters
-    )  # those who are left ask them at once
+    # The remaining nodes request the arbiters' votes immediately.
+    hoped = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)
     if status.quorate and left and not _keeps_quorum(cib, hoped, settings, left, now):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
 
 
-# Why the cluster cannot do without a node. The scheduler is asked, so this is for commands, never for the manager.
+# The following check runs the scheduler, so only commands may use it, never the manager.
 
 
 def against_leaving(
@@ -261,8 +268,10 @@ def against_leaving(
     may_stop: Collection[str],
     silent: Collection[str] = (),
 ) -> Said:
-    """What speaks against a node's leaving; "" when nothing does. `may_stop` are primitives that need no second place. `silent` are
-    arbiters that do not answer."""
+    """Return a localized message that says why the cluster cannot do without the node, or "" if it can.
+
+    `may_stop` has the primitives that need not run elsewhere. `silent` has the arbiters that do not answer.
+    """
     ws = unpack(cib.root, now)
     parts = {top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources}
     here = [part for each in parts.values() for part in each if any(place.name == node for place in part.running_on)]
@@ -284,7 +293,7 @@ def against_leaving(
 
 
 def _unpromoted(cib: Cib, node: str, now: int, clones: Collection[str]) -> tuple[str, ...]:
-    """Those of `clones` that no other node could promote, as while a replica catches up."""
+    """Return those of `clones` that no other node could promote, for example while a replica is catching up."""
     if not clones:
         return ()
     after = deepcopy(cib.root)

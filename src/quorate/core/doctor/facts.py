@@ -1,4 +1,9 @@
-"""What the doctor is told. Whatever could not be looked at is left at its default, and no finding follows from it."""
+"""The input of the doctor, which checks the health of a cluster, and the split-brain protection that follows from that
+input.
+
+Anything that could not be inspected keeps its default, and causes no finding. A "promise" is a node's guarantee to
+self-fence within a known time. An arbiter is a tie-breaker outside the cluster.
+"""
 
 from __future__ import annotations
 
@@ -21,33 +26,32 @@ from quorate.model.state.fencings import Tried
 
 
 class Card(msgspec.Struct, frozen=True, kw_only=True):
-    """The interface that has an address. `carrier`: the card that carries it (of a VLAN, the one below)."""
+    """The network interface that has an address."""
 
     interface: str
     network: str
-    carrier: str
+    carrier: str  # the NIC that carries it; for a VLAN, the underlying one
 
 
 class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the doctor knows of this node's machine. `cards` has the network cards by the node's own addresses. `offsets` are those of its
-    time zone from UTC, in the coming year. `watchdog_identity` is the name that the watchdog's driver reports."""
+    """What the doctor knows about this node's machine."""
 
     problems: tuple[MachineProblem, ...] = ()
+    # network interfaces, by the node's own addresses
     cards: Mapping[str, Card] = msgspec.field(default_factory=dict)
     zone: str = ""
-    offsets: tuple[int, ...] = ()
+    offsets: tuple[int, ...] = ()  # the time zone's offsets from UTC over the coming year
     is_virtual: bool = False
-    watchdog_identity: str = ""
+    watchdog_identity: str = ""  # the name that the watchdog's driver reports
 
 
 class Peer(msgspec.Struct, frozen=True, kw_only=True):
-    """What another node says of itself. `digest`: of its settings.
-    `ahead_ms`: its clock against this node's; `within_ms`: how far that may be wrong."""
+    """What another node reports about itself."""
 
     version: str = ""
-    digest: str = ""
-    ahead_ms: int = 0
-    within_ms: int = 0
+    digest: str = ""  # digest of its settings
+    ahead_ms: int = 0  # how far its clock is ahead of this node's
+    within_ms: int = 0  # the possible error of that measurement
     problems: tuple[MachineProblem, ...] = ()
     zone: str = ""
     offsets: tuple[int, ...] = ()
@@ -57,29 +61,28 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Running(msgspec.Struct, frozen=True, kw_only=True):
-    """What the doctor knows of a running cluster. `troubles` is what the manager has noticed on the network lately and what is not known to
-    be over."""
+    """What the doctor knows about a running cluster."""
 
     status: protocol.StatusReply
+    # recent network problems that the manager saw and that are not known to be over
     troubles: tuple[protocol.Trouble, ...] = ()
     peers: Mapping[str, Peer] = msgspec.field(default_factory=dict)
 
 
 class Facts(msgspec.Struct, frozen=True, kw_only=True):
-    """`cib` None: nothing is configured yet, or (`is_cib_seen` false) it could not be read. `running` None: no manager answers
-    here. `is_planned`: the configuration is not the one that runs. `tried`: by node, its last fencings; None: not known. `now`: wall
-    seconds. `drills`: what is known of checks and drills; None: not known. `took`: how long agents have needed."""
+    """Everything that the doctor examines."""
 
     settings: Settings
-    cib: Cib | None = None
-    is_cib_seen: bool = True
-    now: int = 0
+    cib: Cib | None = None  # None if nothing is configured yet, or if it could not be read
+    is_cib_seen: bool = True  # False if the CIB could not be read
+    now: int = 0  # wall-clock seconds
     machine: MachineFacts = msgspec.field(default_factory=MachineFacts)
-    running: Running | None = None
-    is_planned: bool = False
-    tried: Mapping[str, Tried] | None = None
+    running: Running | None = None  # None if no manager answers on this node
+    is_planned: bool = False  # the configuration is a proposed one, not the running one
+    tried: Mapping[str, Tried] | None = None  # the last fencing attempts, by node; None if unknown
+    # results of failover checks and drills (trial failovers); None if unknown
     drills: DrillRecord | None = None
-    took: Durations = {}
+    took: Durations = {}  # how long agent operations have taken
 
     @property
     def options(self) -> ClusterOptions:
@@ -118,21 +121,20 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
     )
 
 
-# What keeps two halves of this cluster from both serving, as far as it is configured. The rules of fencing and quorum ask here.
+# The fencing and quorum rules use the following summary of what keeps two partitions from both running services.
 
 
 class Stance(msgspec.Struct, frozen=True, kw_only=True):
-    """The configured protection against a split brain. `fencing`: the option is on. `watchdog_wait_ms`: after which a lost node's watchdog
-    is counted on; 0: it is not. `votes`: an arbiter decides between the halves. `lapses`: the nodes promise to self-fence, so that a
-    failover needs no device. `both_may_go_on`: each half may have quorum, or goes on without it."""
+    """The configured protection against split brain."""
 
-    fencing: bool
+    fencing: bool  # stonith-enabled is true
     devices: tuple[Device, ...]
+    # after this time, a lost node's watchdog is assumed to have fired; 0 if it is not relied on
     watchdog_wait_ms: int
-    policy: str
-    votes: bool
-    lapses: bool
-    both_may_go_on: bool
+    policy: str  # no-quorum-policy
+    votes: bool  # a voting arbiter decides between the partitions
+    lapses: bool  # the nodes promise to self-fence, so a failover needs no fence device
+    both_may_go_on: bool  # each partition may have quorum, or continues without it
 
     @property
     def can_fence(self) -> bool:

@@ -1,4 +1,6 @@
-"""Findings about fencing: can every node be switched off, has anybody ever tried it, and what if not."""
+"""The doctor's findings about fencing: whether every node can be fenced, whether that was ever tested, and what to do
+if not.
+"""
 
 from __future__ import annotations
 
@@ -26,14 +28,15 @@ from .quorum import LOCK_SERVICE_LINES, POLICY_STOP
 
 TEST_DAYS_MAX = 180
 _NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)
-_SAME_S = 60  # file and memory have two clocks
+# tolerance between the times in the file and in the cluster's history, which come from different clocks
+_SAME_S = 60
 WATCHDOG_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
-UNTRIED_S = 5  # what a management controller may need to switch off
+UNTRIED_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
 _DAY = 86_400
-_FAILURES = "crm_mon -1"  # shows them
-_SHOWN_MAX = 4  # commands for the first nodes; those for the others look alike
+_FAILURES = "crm_mon -1"
+_SHOWN_MAX = 4  # commands are shown for this many nodes; those for the others are similar
 
-# Management controllers: each belongs to one machine and lives on that machine's power supply.
+# Agents for BMCs. Each BMC belongs to one machine and depends on that machine's power supply.
 CONTROLLERS = frozenset(
     f"fence_{name}"
     for name in (
@@ -64,7 +67,7 @@ _BMCS = CONTROLLERS | {
     "fence_ilo_mp",
     "fence_irmc",
     "external/ipmi",
-}  # some take a plug
+}  # some of the added agents take a plug parameter
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -96,7 +99,7 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 def _no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if facts.options.watchdog_wait_ms and not stance.both_may_go_on:
-        return  # the nodes' watchdogs are the device; `promises` reports it if they have none
+        return  # the watchdogs are the fence device; `promises` reports nodes that have none
     instead: Said = say("doctor.or-without-device") if stance.lapses else ""
     remedy = say(
         "doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later", instead=instead
@@ -152,13 +155,17 @@ def _disabled(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _has_failed_stop(cib: Cib) -> bool:
-    """Whether the history has a failed stop. With fencing, its node would be fenced at once."""
+    """Return whether the history has a failed stop. If fencing were enabled, that node would be fenced immediately."""
     stops = (record for record in cib.status.iter("lrm_rsc_op") if record.get("operation") == "stop")
     return any(record.get("rc-code") not in ("0", "7", "193") for record in stops)
 
 
 def device_commands(settings: Settings) -> tuple[str, ...]:
-    """To be filled in by the reader; where an arbiter can fence, whole."""
+    """Return example commands that configure fence devices.
+
+    They have placeholders for the user to fill in, unless an arbiter (a shared disk or a witness server) can fence;
+    then they are complete.
+    """
     kinds = {arbiter.kind: arbiter for arbiter in settings.arbiters}
     if "disk" in kinds and settings.watchdog.device:
         return ("crm configure primitive fence-disk stonith:fence_quorate_disk op monitor interval=60s",)
@@ -196,7 +203,10 @@ def _nodes_without_device(unfenceable: Sequence[Unfenceable], stance: Stance) ->
 
 
 def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """What switches one machine would be used against each node that it is given for, and that one then counts as off."""
+    """Yield the findings about devices that control only one machine, and about nodes that have only such devices.
+
+    Such a device would be used for every node that it is configured for, and that node would then wrongly count as off.
+    """
     names = [node.name for node in facts.settings.nodes]
     for device in stance.devices:
         given = [name for name in names if name in device.hosts]
@@ -241,7 +251,9 @@ def nodes_with_only_bmcs(facts: Facts, stance: Stance) -> tuple[str, ...]:
 
 
 def switches_one(device: Device) -> bool:
-    """Whether a device switches the same machine whoever is meant: its agent knows one only, or the outlet is fixed."""
+    """Return whether a device controls the same machine whatever the target is, because its agent knows only one or the
+    outlet is fixed.
+    """
     if device.options.get("pcmk_host_argument", "none") != "none":
         return False
     if device.agent in CONTROLLERS and not is_true(device.parameters.get("port_as_ip")):
@@ -256,14 +268,16 @@ def _only_controllers(facts: Facts, node: str, devices: Sequence[Device]) -> boo
 
 
 def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """The findings about fence devices that are started nowhere in a running cluster: such a device does not answer its monitor."""
+    """Yield the findings for fence devices that are not started anywhere in a running cluster. Such a device fails its
+    monitor.
+    """
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
     cib, devices, waits = facts.cib, stance.devices, stance.watchdog_wait_ms > 0
     if all(
         is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view
     ):
-        return  # so nothing is started anywhere, and that is told
+        return  # all nodes are in standby, so nothing is started; that is reported separately
     stopped = {device.id for device in devices if not running_on(cib, device.id) and not is_starting(cib, device.id)}
     ways = [ways_to_fence(cib, node.name, devices, has_watchdogs=waits) for node in facts.settings.nodes]
     last = {
@@ -286,13 +300,16 @@ def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterator[Finding]:
-    """The findings about nodes whose fencing has failed, worked last long ago, or was never tried although something could fence them."""
+    """Yield the findings for nodes whose fencing failed, last worked long ago, or was never tested although a device
+    could fence them.
+    """
     if facts.tried is None:
         return
     never, old, broken = [], [], []
     known = _with_memory(facts, facts.tried)
     here = facts.running.status.nodes if facts.running is not None else ()
-    is_short = not all(node.in_view for node in here)  # then nobody tries it: too few are left to take over
+    # then no test is suggested, because too few nodes are left to take over
+    is_short = not all(node.in_view for node in here)
     for node in (node.name for node in facts.settings.nodes):
         tried = known.get(node, Tried())
         if tried.failed_at > tried.worked_at:
@@ -333,7 +350,9 @@ def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterato
 
 
 def _with_memory(facts: Facts, record: Mapping[str, Tried]) -> Mapping[str, Tried]:
-    """And what the cluster remembers: the node that has fenced another may be away, and its file with it."""
+    """Add the cluster's fencing history to `record`. The node that fenced another may be offline, and with it the file
+    that recorded this.
+    """
     for fence in facts.running.status.fences if facts.running is not None else ():
         before = record.get(fence.target, Tried())
         if not fence.device or fence.device in _NO_DEVICES or fence.action not in ("off", "reboot"):
@@ -346,7 +365,9 @@ def _with_memory(facts: Facts, record: Mapping[str, Tried]) -> Mapping[str, Trie
 
 
 def _has_booted_since(facts: Facts, node: str) -> bool:
-    """Whether a node has booted since its last failed fencing, as the verdict sees it. Then the fencing may have worked after all."""
+    """Return whether a node has booted since its last failed fencing, by the same test as `verdict`. If so, the fencing
+    may have worked after all.
+    """
     reply = facts.running.status if facts.running is not None else None
     failed = (
         [fence for fence in reply.fences if fence.target == node and fence.state == "failed"]
@@ -358,7 +379,7 @@ def _has_booted_since(facts: Facts, node: str) -> bool:
 
 
 def _questions(facts: Facts, node: str) -> tuple[str, ...]:
-    """Commands that ask the devices of the node whether they answer, and switch nothing."""
+    """Return commands that check whether the node's fence devices answer, without fencing anything."""
     ways = ways_to_fence(facts.cib, node, read_devices(facts.cib)) if facts.cib is not None else ()
     return tuple(dict.fromkeys(f"stonith_admin --query {device.id}" for way in ways for device in way))
 
@@ -368,7 +389,11 @@ def _test(nodes: Sequence[str]) -> tuple[str, ...]:
 
 
 def _head_start(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """Where both may shoot, the one that should live needs more of a lead than the device needs to switch off."""
+    """Yield a finding if the fencing delay is too short to decide a fence race.
+
+    If both nodes may fence each other, the one that should survive needs a lead that is longer than the device takes to
+    power off.
+    """
     if not stance.both_may_go_on or facts.cib is None:
         return
     names = [node.name for node in facts.settings.nodes]
@@ -396,7 +421,9 @@ def _head_start(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
-    """The head start follows the fencings that the running cluster remembers, unless somebody has set it."""
+    """Return whether the fencing delay is derived from the durations in the running cluster's fencing history. A
+    configured delay overrides that.
+    """
     if facts.options.priority_fencing_delay_ms is not None or any(device.has_delay for device in devices):
         return False
     seen = (
@@ -408,8 +435,11 @@ def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
 
 
 def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> int:
-    """The time by which one of two nodes is surely first: by the head start, or by the devices' own delays. Beside these only the delay for
-    priorities counts, where a resource has one."""
+    """Return the time by which one of two nodes is certain to fence first.
+
+    It comes from the automatic fencing delay, or from the devices' own delays. In the latter case only
+    priority-fencing-delay counts besides, and only if a resource has a priority.
+    """
     cib, options = facts.cib, facts.options
     assert cib is not None
     if not any(device.has_delay for device in devices):

@@ -1,4 +1,9 @@
-"""What the doctor says: findings with their remedies, and the points of the verdict."""
+"""The output of the doctor, which checks the health of a cluster: findings with their remedies, and the points of the
+verdict.
+
+The "verdict" is the summary of the cluster's current state, and a `Point` is one statement in it. `Said` and `Sentence`
+are localized messages.
+"""
 
 from __future__ import annotations
 
@@ -12,33 +17,30 @@ from quorate.model.sentences import Field, Said, Sentence, say
 
 
 class Severity(enum.IntEnum):
-    """The worse, the higher."""
+    """The severity of a finding. A higher value is worse."""
 
-    ADVICE = 1  # it works; it could be better
-    WARNING = 2  # one fault more, and there is an outage that need not be
-    UNSAFE = 3  # data can be damaged, or what a lost node served stays down
+    ADVICE = 1  # it works, but could be better
+    WARNING = 2  # one more fault causes an avoidable outage
+    UNSAFE = 3  # data can be damaged, or the services of a lost node stay down
     BROKEN = 4  # this node cannot run
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """`code` names the rule, for `accepted` in quorate.toml. `where`: a file, a node, an object of the configuration. `what` and
-    `remedy`: their words are in `quorate.model.words`. `lines`: the commands to run, or the lines to write, as they are.
-    `is_down`: something does not serve at present. `passes`: it will be over soon, without anybody. `is_meant`: it is as it should be, and
-    told so that nobody wonders."""
+    """A problem that a rule of the doctor has found. The texts of `what` and `remedy` are in `quorate.model.words`."""
 
-    code: str
+    code: str  # names the rule, as used by `accepted` in quorate.toml
     severity: Severity
-    what: Said
-    where: Said
+    what: Said  # the description of the problem
+    where: Said  # a file, a node, or an object in the configuration
     remedy: Said
-    lines: tuple[str, ...] = ()
-    is_down: bool = False
-    passes: bool = False
-    is_meant: bool = False
+    lines: tuple[str, ...] = ()  # the literal commands to run or lines to write
+    is_down: bool = False  # a service is down now
+    passes: bool = False  # it will clear soon without intervention
+    is_meant: bool = False  # it is intended, and reported only to avoid confusion
 
 
-CONFIGURATION = say("doctor.configuration")  # a place
-NAMED_MAX = 6  # for whom commands are shown
+CONFIGURATION = say("doctor.configuration")  # a value for `Finding.where`
+NAMED_MAX = 6  # commands are shown for at most this many names
 
 
 def in_configuration(id: str) -> Sentence:
@@ -46,18 +48,20 @@ def in_configuration(id: str) -> Sentence:
 
 
 def as_told(said: Said) -> Sentence:
-    """What another part of the program says, as a sentence of its own."""
+    """Wrap a message from another part of the program so that it is shown as a sentence of its own."""
     return say("doctor.as-told", text=said)
 
 
 def begun(text: str, names: Collection[str] = ()) -> str:
-    """The text with a capital first letter, unless it begins with the name of something: a key, a device, one of these nodes."""
+    """Capitalize the first letter, unless the text begins with a name, such as a key, a device or one of `names`."""
     word = text.split(" ", 1)[0]
     return text[:1].upper() + text[1:] if word.isalpha() and word not in names else text
 
 
 def parted(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[str, str]:
-    """What and remedy of a sentence that says the remedy last, after one of the marks; remedy "" if there is none."""
+    """Split a text into the problem and the remedy, which follows the last of the `marks`. The remedy is "" if there is
+    none.
+    """
     at = max(text.rfind(f"{mark} ") for mark in marks)
     return (begun(text[:at], names), begun(text[at + 2 :], names)) if at > 0 else (begun(text, names), "")
 
@@ -67,47 +71,48 @@ Level = Literal["ok", "notice", "warning", "error"]
 
 
 class Rank(enum.IntEnum):
+    """The group of a point in the verdict: current outages, risks, and everything else."""
+
     DOWN = 1
-    NEXT = 2  # the next loss is an outage
+    NEXT = 2  # the next node failure causes an outage
     REST = 3
 
 
 class Point(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing to say. `why`: of the first of `services`. `since`: wall seconds, None where it is not known. `commands`: they help, or say
-    more. `step`: what to do, where a command by itself could do harm."""
+    """One statement of the verdict."""
 
     level: Level
-    said: Sentence
+    said: Sentence  # the statement itself
     rank: Rank = Rank.DOWN
     services: tuple[str, ...] = ()
-    why: Said = ""
-    since: int | None = None
-    commands: tuple[str, ...] = ()
-    step: Said = ""
+    why: Said = ""  # the reason, for the first of `services`
+    since: int | None = None  # wall-clock seconds, or None if unknown
+    commands: tuple[str, ...] = ()  # commands that fix the problem or show more
+    step: Said = ""  # what to do, where a command alone could do harm
 
     @property
     def line(self) -> str:
-        """The first command; all of them where they take back together what somebody has set."""
+        """The first command, or all of them if together they undo an operator's setting."""
         return "; ".join(self.commands) if self.has_condition else next(iter(self.commands), "")
 
     @property
     def has_condition(self) -> bool:
-        """`step` says when or where `commands` are right, and ends with a colon."""
+        """Whether `step` says when or where to run `commands`. It then ends with a colon."""
         return isinstance(self.step, Sentence) and self.step.code in _CONDITIONS
 
     @property
     def code(self) -> str:
-        """The code of the sentence, without the part of the program: "down", "next-failed"."""
+        """The message code without its prefix, such as "down" or "next-failed"."""
         return self.said.code.partition(".")[2]
 
 
 def remark(level: Level, name: str, /, **fields: Field) -> Point:
-    """A sentence of `quorate.model.words.english.cluster`."""
+    """Return a point with the message `name` of `quorate.model.words.english.cluster`."""
     return Point(level=level, said=say(f"cluster.{name}", **fields))
 
 
 def in_full(point: Point, now: int) -> Sentence:
-    """A point as a sentence with its reason, how long ago it began, and what to do."""
+    """Return a point as a message with its reason, its age and the step to take."""
     found = _since_when(
         say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now
     )
@@ -124,7 +129,7 @@ def _since_when(found: Sentence, point: Point, now: int) -> Sentence:
 
 
 def as_line(point: Point, now: int) -> Sentence:
-    """A point in full, with its first command."""
+    """Return the message of `format_point`, followed by the point's command."""
     said = in_full(point, now)
     if not point.commands:
         return said

@@ -1,5 +1,8 @@
-"""Findings about the nodes that run: nodes and paths that are missing, and why; nodes that differ or are not healthy; what each machine
-lacks.
+"""The doctor's findings about running nodes.
+
+It reports missing nodes and network paths with their causes, nodes that differ from each other or are unhealthy, and
+problems of each machine. The `points` parameters hold the verdict, which is the summary of the cluster's current state
+(`findings.Point`).
 """
 
 from __future__ import annotations
@@ -23,20 +26,21 @@ from .facts import Facts, MachineProblem, Running
 from .findings import Finding, Point, Severity, as_told, parted
 from .seen import being_fenced
 
-CLOCK_MS_MAX = 2_000  # beyond what the measurement may be wrong by
+CLOCK_MS_MAX = 2_000  # in addition to the error of the measurement
 FATAL = "cannot-run"
-_UNSAFE = frozenset({"watchdog-missing", "watchdog-unfit"})  # the others count on it
+_UNSAFE = frozenset({"watchdog-missing", "watchdog-unfit"})  # the other nodes rely on the watchdog
 _ADVICE = frozenset({"no-service-groups", "unconfined"})
 _ADDRESSES = ("cause-own-address-twice", "cause-peer-address-twice")
-_REMEDIES = {  # by the doctor's code, or by what is wrong
+_REMEDIES = {  # by finding code, or by the problem's reason
     "arbiter-faulty": "doctor.see-arbiter",
     "machine.names-commands": "doctor.leave-to-root",
     "machine.no-corosync": "doctor.install-it",
     "machine.state-open": "doctor.leave-to-root",
 }
-_OF_FILES = ("No such file or directory", "Permission denied", "Is a directory")  # how the system says it
+# as the operating system words them
+_OF_FILES = ("No such file or directory", "Permission denied", "Is a directory")
 _SENDING = "wire-send-error"
-_ONE_WAY = "wire-one-way"  # told again and again while it lasts; the link is up here
+_ONE_WAY = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
 _NOT_OPEN = "wire-not-open"
 _LARGE_LOST = "wire-large-lost"
@@ -44,14 +48,16 @@ _LINK_BANNERS = {
     "manager.small-mtu": _LARGE_LOST,
     "manager.large-lost": _LARGE_LOST,
     "manager.link-not-open": _NOT_OPEN,
-}  # -> finding
-_FOR_PEOPLE = ("fencing", "takeover")  # this goes on until somebody helps
-_LEFT = ("left", "holding")  # by the words of `Presence`: its machine is on, as far as anybody knows
-_SILENT = ("cause-peer-missing", "cause-no-answer")  # nothing answers: of a node that is off this is no news
+}  # message code -> finding code
+_FOR_PEOPLE = ("fencing", "takeover")  # these waits last until an operator steps in
+_LEFT = ("left", "holding")  # `Presence` values of a node whose machine is presumably still on
+_SILENT = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
 
 
 def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
-    """What `quorate check` finds here, and what it finds on the others. `points`: the verdict, which knows what a silent arbiter costs."""
+    """Yield the problems that `quorate check` finds on this node and on the others. `points` supplies the risk of a
+    silent arbiter (tie-breaker).
+    """
     risks = {
         f"arbiter {name}": point.said.fields["risk"]
         for point in points
@@ -70,12 +76,12 @@ def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
 def _of_problem(problem: MachineProblem, node: str) -> Finding:
     what: Said
     remedy: Said
-    if isinstance(problem.said, str) and problem.said:  # what a driver says of itself names its remedy last
+    if isinstance(problem.said, str) and problem.said:  # a driver's own message ends with the remedy
         what, remedy = parted(problem.said, marks=";")
     elif problem.said:
         what, remedy = halves(problem.said)
         what, remedy = as_told(what), as_told(remedy) if remedy else ""
-    else:  # of a node of an earlier release
+    else:  # from a node with an earlier release
         what, remedy = parted(problem.text, marks=";")
     if problem.code == "arbiter-faulty" and any(error in in_words(what) for error in _OF_FILES):
         remedy = remedy or say("doctor.see-arbiter-file")
@@ -94,7 +100,7 @@ def _of_problem(problem: MachineProblem, node: str) -> Finding:
 
 
 def nodes(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
-    """The findings about the nodes of a running cluster. `points` is the verdict."""
+    """Yield the findings about absent nodes in a running cluster."""
     if facts.running is not None:
         yield from _nodes(facts.running.status, points, is_cut=bool(_cut_links(facts.running)))
 
@@ -110,7 +116,9 @@ def findings(facts: Facts) -> Iterator[Finding]:
 
 
 def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
-    """Why nothing is started, or what a lost node held is not: of all findings what is down now. `points`: the verdict."""
+    """Yield a finding for each wait that keeps services from starting or failing over. These explain the current
+    outages.
+    """
     if facts.running is None:
         return
     status, cut = facts.running.status, _cut_links(facts.running)
@@ -126,9 +134,8 @@ def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
         )
     for each in status.waiting:
         what, remedy = _halves(each)
-        is_down = (each.stops_all and each.code != "scheduler") or _holds_services(
-            each, points
-        )  # without a scheduler all runs on
+        # While the scheduler fails, everything keeps running.
+        is_down = (each.stops_all and each.code != "scheduler") or _holds_services(each, points)
         yield Finding(
             code="waiting",
             severity=Severity.UNSAFE if is_down or each.stops_all or each.code in _FOR_PEOPLE else Severity.WARNING,
@@ -143,21 +150,24 @@ def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
 
 
 def _about(waiting: protocol.Waiting) -> str:
-    """The lost node: there one has to look."""
+    """Return the lost node that a wait concerns, which is where the operator has to look, or ""."""
     node = waiting.said.fields.get("node") if waiting.said is not None else ""
     return node if isinstance(node, str) else ""
 
 
 def _cut_links(running: Running) -> tuple[str, ...]:
-    """Links on which this node cannot send, if it hears nobody at all: the others may be serving, and no word about them is safe."""
+    """Return the links on which this node cannot send, if it hears no peer at all.
+
+    The other nodes may then be running services, and nothing can safely be said about them.
+    """
     if any(link.up for link in running.status.links):
         return ()
     return tuple(dict.fromkeys(each.link for each in running.troubles if each.code == _SENDING and each.link))
 
 
 def _holds_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
-    """Something stays down until this is over."""
-    if waiting.said is None:  # of a manager that gives no codes
+    """Return whether a service stays down until this wait is over."""
+    if waiting.said is None:  # from a manager that sends no message codes
         return waiting.code in _FOR_PEOPLE
     node = waiting.said.fields.get("node")
     lost = [
@@ -169,7 +179,9 @@ def _holds_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
 
 
 def _halves(waiting: protocol.Waiting) -> tuple[Said, Said]:
-    """A manager of another release may say no code, or one that has no words here."""
+    """Split the message of a wait into problem and remedy. A manager of another release may send no code, or one that
+    has no text here.
+    """
     if waiting.said is not None and has_words(waiting.said, LANGUAGES[0]):
         return problem_and_remedy(waiting.said)
     what, _, remedy = waiting.text.partition(". ")
@@ -202,7 +214,9 @@ def _left_running(status: protocol.StatusReply) -> Iterator[Finding]:
 
 
 def _nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: bool) -> Iterator[Finding]:
-    """Who has no quorum may itself be the one that is out, and the others may serve."""
+    """Yield the finding about absent nodes. A node without quorum may itself be the one that is cut off, while the
+    others run the services.
+    """
     away = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
     if not away:
         return
@@ -245,7 +259,7 @@ def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
 
 
 def _is_published(trouble: protocol.Trouble, status: protocol.StatusReply) -> bool:
-    """Return whether `_link_faults` reports this trouble of the local node, or its cause."""
+    """Return whether `_link_faults` reports this problem of the local node, or its cause."""
     for banner in status.sentences:
         if banner.code not in _LINK_BANNERS or banner.fields["link"] != trouble.link:
             continue
@@ -257,7 +271,9 @@ def _is_published(trouble: protocol.Trouble, status: protocol.StatusReply) -> bo
 
 
 def _troubles(running: Running, names: list[str]) -> Iterator[Finding]:
-    """Why paths are silent, as far as it is known; a path that is down without a known cause is told as such."""
+    """Yield the known causes of silent network paths, and a plain finding for each path that is down without a known
+    cause.
+    """
     status = running.status
     up = {(link.peer, link.link) for link in status.links if link.up}
     here = {node.name for node in status.nodes if node.in_view}
@@ -272,16 +288,16 @@ def _troubles(running: Running, names: list[str]) -> Iterator[Finding]:
         if trouble.code.startswith("cause-") and trouble.code not in _ADDRESSES and has_ended:
             continue
         if trouble.code == _SENDING and trouble.link not in down and any(link == trouble.link for _, link in up):
-            continue  # a cable that was out is in again
+            continue  # an unplugged cable is back in
         if trouble.code == _ONE_WAY and path in why:
-            continue  # its cause says more
+            continue  # the finding for its cause says more
         if trouble.code in _SILENT and trouble.peer not in here:
             continue
         explained.add(path)
         if _is_published(trouble, status):
             continue
         if (trouble.code, trouble.text) in told:
-            continue  # the same of another peer
+            continue  # the same problem with another peer
         told.add((trouble.code, trouble.text))
         what, remedy = parted(trouble.text, names, ";")
         yield Finding(
@@ -352,7 +368,8 @@ def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
             )
 
 
-# Finding about nodes that are not healthy: what a health agent or the node itself has noticed, and whether anything follows from it.
+# The finding for unhealthy nodes: what a health agent or the node itself has noticed, and whether the cluster acts on
+# it.
 
 UNHEALTHY = "node-unhealthy"
 HEALTH = "#health"
@@ -380,14 +397,14 @@ def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
 
 
 def red(cib: Cib, node: str) -> tuple[str, ...]:
-    """The names of a node's health attributes that are red."""
+    """Return the names of the node's health attributes that are red."""
     holders = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
     pairs = (pair for holder in holders if holder.get("uname") == node for pair in holder.iter("nvpair"))
     found = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")
     return tuple(dict.fromkeys(name for name in found if name.startswith(HEALTH)))
 
 
-# Findings about time zones: rules with dates mean the clock on the wall of the node that decides.
+# Time zones matter because date rules use the local time of the node that runs the scheduler.
 
 
 def time_zones(facts: Facts) -> Iterator[Finding]:
@@ -411,7 +428,7 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
     )
 
 
-# Room on the disk that holds a node's state: told before it is full, while services and changes still go on.
+# Low space on the disk that holds a node's state is reported before it is full, while services and changes still work.
 
 LOW_BYTES = 200_000_000
 FULL_PERCENT = 95
@@ -429,7 +446,9 @@ def problem_of_run_directory(
 
 
 def problem_of_room(directory: str, free: int, total: int) -> MachineProblem | None:
-    """The problem that a disk is nearly full, or None if it has enough room. `free` is how many bytes root may still write there."""
+    """Return the problem that a disk is nearly full, or None if it has enough space. `free` is the number of bytes
+    available to root.
+    """
     percent = 100 - 100 * free // total if total else 0
     if free >= LOW_BYTES and percent < FULL_PERCENT:
         return None

@@ -1,8 +1,9 @@
-"""What the next lost node would take down, though all runs: services that no other node can run, nodes that nothing can fence, nodes
-that would run out of memory.
+"""What the next node failure would take down, although everything runs now. The doctor and the health summary use this.
 
-A node can run a service when the scheduler would allow it there: constraints, failures, bans, standby and what it must run with count. How
-much room there is (utilization) does not.
+It finds services that no other node can run, nodes that nothing can fence, and nodes that would run out of memory.
+
+A node can run a service if the scheduler would allow it there. Constraints, failures, bans, standby and colocations
+count; capacity (utilization) does not.
 """
 
 from __future__ import annotations
@@ -34,33 +35,41 @@ from .departure import give, plain_name
 
 Why = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
 _FAILURES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)
-_BY_HAND = "cli-"  # how the constraints of `crm resource move` and `ban` begin
+_BY_HAND = "cli-"  # id prefix of the constraints that `crm resource move` and `ban` create
 _STARTED = (Role.UNKNOWN, Role.STARTED)
 
 
 class Bound(msgspec.Struct, frozen=True, kw_only=True):
-    """A service that runs on `node` and can run nowhere else. `why`: there are no `others`; it has failed there, is banned by hand or may
-    not be promoted; they are not healthy; what it must not run with is on all of them; or it is configured so.
-    `needed_by`: services that must run with it."""
+    """A service that runs on `node` and can run nowhere else.
+
+    `why` is one of:
+
+    * "alone": there are no other nodes.
+    * "failed", "banned": it has failed on the `others`, or the operator has banned it from them.
+    * "unready": it may not be promoted on the `others`.
+    * "unhealthy": the `others` are unhealthy.
+    * "apart": every other node runs a service that it must not run with. `others` names those services.
+    * "configured": the configuration excludes the `others`.
+    """
 
     service: str
     node: str
     why: Why
     others: tuple[str, ...] = ()
-    needed_by: tuple[str, ...] = ()
+    needed_by: tuple[str, ...] = ()  # services that must run with it
 
 
 class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that serves. `devices`: they could fence it and are started nowhere; none: its last fencing failed. `has_booted`: since
-    then."""
+    """A node that runs services and cannot be fenced."""
 
     node: str
+    # devices that could fence it but are not started; empty if its last fencing failed
     devices: tuple[str, ...] = ()
-    has_booted: bool = False
+    has_booted: bool = False  # whether it has booted since that failure
 
 
 def constrained(cib: Cib, now: int) -> WorkingSet:
-    """The status with all that speaks for and against each node, before anything is placed."""
+    """Return the working set with all constraints and node scores applied, before any resource is placed."""
     from quorate.core.scheduler.constraints.locations import apply_health
     from quorate.core.scheduler.pipeline import apply_node_criteria, unpack_constraints
 
@@ -73,7 +82,9 @@ def constrained(cib: Cib, now: int) -> WorkingSet:
 
 
 def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
-    """`rsc` serves, and `ws` is `constrained`."""
+    """Return why a serving resource can run on no other node, or None if it can. `ws` comes from
+    `constrained_working_set`.
+    """
     here = _serving(rsc)
     if len(here) != 1:
         return None
@@ -81,7 +92,7 @@ def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
     if _places(ws, rsc, {rsc.index: _everywhere(ws)}) - {node.index}:
         return _unready(ws, rsc, node)
     if _places(ws, rsc, None) - {node.index}:
-        return None  # of the other one this is said
+        return None  # this is reported for the resource that it must run with
     others = [
         each for each in ws.ordered_nodes if each is not node and node_available(each) and not each.is_remote_or_guest
     ]
@@ -106,20 +117,20 @@ def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
 
 
 def barred_by_failures(ws: WorkingSet, rsc: Resource) -> tuple[str, ...]:
-    """The nodes on which it may not run until its failures are cleaned up."""
+    """Return the nodes on which the resource may not run until its failures are cleaned up."""
     reasons = (reason for each in _all_about(rsc) for reason in each.reasons)
     barred = {reason.node for reason in reasons if reason.score <= -INFINITY and reason.cause in _FAILURES}
     return tuple(node.name for node in ws.ordered_nodes if node.index in barred)
 
 
 def _needing(rsc: Resource) -> tuple[str, ...]:
-    """What runs, and only where this one does."""
+    """Return the running services that must run on the same node as this resource."""
     found = (each.dependent for each in rsc.with_this if each.score >= INFINITY and each.node_attribute == "#uname")
     return tuple(dict.fromkeys(other.top.id for other in found if other.top is not rsc.top and _nodes(other)))
 
 
 def _serving(rsc: Resource) -> set[Node]:
-    """Where it serves: of a promotable clone where it is promoted."""
+    """Return the nodes on which the resource runs or, for a promotable clone, is promoted."""
     if rsc.kind is ResourceVariant.CLONE and rsc.promotable:
         return {node for child in rsc.children if current_role(child) is Role.PROMOTED for node in _nodes(child)}
     return _nodes(rsc)
@@ -136,8 +147,11 @@ def _everywhere(ws: WorkingSet) -> set[int]:
 
 
 def _places(ws: WorkingSet, rsc: Resource, known: dict[int, set[int]] | None) -> set[int]:
-    """Nodes that may run it at present. `known`: the answers so far for what it must run with; one that is still awaited forbids nothing.
-    None: whatever it must run with comes along."""
+    """Return the indexes of the nodes that may run the resource now.
+
+    `cache` holds the results so far for the resources that it must run with; one that is still being computed forbids
+    nothing. If `cache` is None, those resources are assumed to move with it.
+    """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         found = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}
     else:
@@ -162,7 +176,9 @@ def _places(ws: WorkingSet, rsc: Resource, known: dict[int, set[int]] | None) ->
 
 
 def _unready(ws: WorkingSet, rsc: Resource, node: Node) -> Bound | None:
-    """The agents say who may be promoted, and it is the one that is."""
+    """Return a `PinnedService` if the agents' promotion scores allow only the currently promoted instance, or else
+    None.
+    """
     if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
     scores = {at.name: agents_score(ws, child, at) for child in rsc.children for at in _nodes(child)}
@@ -180,7 +196,10 @@ def _all_about(rsc: Resource) -> Iterator[Resource]:
 
 
 def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenceable]:
-    """Where a lost node must be fenced before its services start elsewhere. A configuration without any way is the doctor's business."""
+    """Yield the nodes that would have to be fenced before their services fail over, but cannot be.
+
+    A configuration that has no device for a node is reported by the doctor's fencing rules instead.
+    """
     options = options_at(cib, ws.now)
     devices = read_devices(cib)
     if not options.stonith_enabled or not devices:
@@ -193,7 +212,7 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
         if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running):
             continue
         if node.name in self_fencing:
-            continue  # its services fail over when its promise has expired
+            continue  # its services fail over once its self-fencing time has passed
         ways = ways_to_fence(cib, node.name, devices)
         if ways and not any(works.issuperset(device.id for device in way) for way in ways):
             stopped = dict.fromkeys(device.id for way in ways for device in way if device.id not in works)
@@ -201,15 +220,15 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
         elif (fence := last.get(node.name)) is not None and fence.state == "failed":
             yield Unfenceable(
                 node=node.name, has_booted=fence.boot_id != boots.get(node.name)
-            )  # then it may have worked
+            )  # if it has booted since, the fencing may have worked
 
 
-# Whether the services of a lost node would find enough memory elsewhere: by what each has needed, and where the scheduler would start it.
-# Decided here: what a service has needed at most within the last day counts, wherever that was. What nobody has measured counts as
-# nothing, so a node needs at least what is said here.
+# The following code checks whether the services of a lost node would find enough memory on the nodes where the
+# scheduler would start them. Each service counts with its peak usage of the last day, on any node. A service that was
+# never measured counts as zero, so the result is a lower bound.
 
-LOSSES_MAX = 8  # that are thought through, those that move most first
-SMALL_GIB = 10  # below this a tenth counts
+LOSSES_MAX = 8  # node failures that are simulated, starting with those that move the most memory
+SMALL_GIB = 10  # smaller sizes are shown with one decimal
 
 Places = Mapping[str, frozenset[str]]
 """node -> services that run there."""
@@ -242,7 +261,7 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def plain(self) -> dict[str, Any]:
-        """The fields as plain values, for JSON."""
+        """Return the fields as plain values, for JSON."""
         return {
             "lost": self.lost,
             "node": self.node,
@@ -253,7 +272,7 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def crowded(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator[Crowded]:
-    """The nodes that a loss would leave short of memory: for each lost node the fullest of the others, if it is too full."""
+    """Yield, for each node that could fail, the fullest remaining node if it would be short of memory."""
     sizes = sizes_of(usage)
     if not sizes:
         return
@@ -262,7 +281,7 @@ def crowded(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator[Crowded]
     for lost in sorted(present, key=lambda name: (-weights[name], name))[:LOSSES_MAX]:
         others = [node for node in usage if node.node != lost and node.node in present]
         if not any(_needs(node, present[node.node] | present[lost], sizes) > node.total_mib for node in others):
-            continue  # wherever they went, there would be room
+            continue  # there is enough memory wherever they go
         then = _places_without(cib, lost, now)
         found = [each for node in others if (each := _judged(node, lost, present, then, sizes)) is not None]
         if found:
@@ -275,7 +294,7 @@ def _gib(mib: int, rounded: Callable[[float], int]) -> str:
 
 
 def sizes_of(usage: Sequence[NodeUsage]) -> dict[str, int]:
-    """The most memory that each service has needed, in MiB."""
+    """Return the peak memory usage of each service, in MiB."""
     sizes: dict[str, int] = {}
     for node in usage:
         for service in node.services:
@@ -309,7 +328,7 @@ def _running(ws: WorkingSet) -> dict[str, frozenset[str]]:
 
 
 def _places_without(cib: Cib, lost: str, now: int) -> dict[str, frozenset[str]]:
-    """Where everything would run without this node."""
+    """Return where all services would run without the node `lost`."""
     after = deepcopy(cib.root)
     give(after, lost, "standby", "on")
     ws = schedule(after, now).working_set

@@ -1,5 +1,8 @@
-"""Findings about the services of a running cluster: what is down, what the next lost node would take down (`verdict`), and what drills have
-found.
+"""The doctor's findings about the services of a running cluster: what is down, what the next node failure would take
+down, and what drills have found.
+
+The first two are converted from the points of `verdict`, the summary of the cluster's current state. A drill is a trial
+failover (`quorate drill`).
 """
 
 from __future__ import annotations
@@ -17,7 +20,8 @@ from .findings import Finding, Point, Rank, Severity, in_full
 from .seen import AT_REST, being_fenced
 from .standing import verdict
 
-# by the code of the verdict. What is not here has findings of its own: nodes, links, arbiters, fencing, moves, and what the manager awaits
+# Finding codes, by the code of the verdict's point. The other points have their own findings: nodes, links, arbiters,
+# fencing, moves, and the manager's waits.
 _FOUND: Mapping[str, str] = {
     "down": "service-down",
     "down-part": "service-down",
@@ -73,7 +77,7 @@ _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Sev
 
 
 def points(facts: Facts) -> tuple[Point, ...]:
-    """The verdict on a cluster that runs; empty for any other."""
+    """Return the verdict for a running cluster, or nothing for any other."""
     if facts.running is None or facts.cib is None or facts.is_planned:
         return ()
     return verdict(facts.cib, facts.now, facts.running.status)
@@ -97,7 +101,10 @@ def findings(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
 
 
 def copies(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
-    """What was found on several nodes, and is not any more: the cluster has ended that, and nobody has looked at the data."""
+    """Yield a finding for each resource that was active on several nodes and no longer is.
+
+    The cluster has resolved that, but no operator has checked the data yet.
+    """
     still = {point.said.fields["name"] for point in points if point.code == "found-twice"}
     if facts.running is None or facts.cib is None:
         return
@@ -116,12 +123,12 @@ def copies(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
 
 
 def _is_told(point: Point) -> bool:
-    """Whether a point's step is only a fact. Then the remedy says what is to be done."""
+    """Return whether a point's step only states a fact. The remedy then says what to do."""
     return isinstance(point.step, Sentence) and point.step.code == "cluster.not-tried"
 
 
 def _waits(point: Point, fenced: Collection[str]) -> bool:
-    """The cluster is switching such a node at this moment."""
+    """Return whether the point is about a quorum risk from a node that is being fenced right now."""
     return point.code == "next-quorum" and any(name in fenced for name in point.said.fields["nodes"])  # type: ignore[union-attr]  # names
 
 
@@ -152,7 +159,7 @@ def _has_failed(point: Point) -> bool:
 
 
 def _reason(point: Point) -> str:
-    """The code of a point's reason; for several services that of the first."""
+    """Return the code of a point's reason; with several services, that of the first."""
     why = point.why
     if isinstance(why, Sentence) and why.code == "cluster.of-one":
         why = why.fields["why"]  # type: ignore[assignment]  # a sentence, too
@@ -160,7 +167,11 @@ def _reason(point: Point) -> str:
 
 
 def _lines(code: str, point: Point) -> tuple[str, ...]:
-    """To explain comes first, and to clean up only after a failure. What the remedy names is shown there."""
+    """Return the commands to show with a finding.
+
+    The explain command comes first, and a cleanup is offered only after a failure. A command that the remedy names is
+    shown there.
+    """
     if point.code == "perhaps-twice":
         return (f"crm resource cleanup {point.services[0]}",)
     if point.code == "found-twice":
@@ -174,16 +185,18 @@ def _lines(code: str, point: Point) -> tuple[str, ...]:
     return point.commands
 
 
-# Findings about takeovers: what the last `quorate drill --check` has found, and how long ago a takeover was really tried.
+# Findings about failovers: what the last `quorate drill --check` found, and how long ago a failover was really tested.
 
 DRILL_CODES = ("cannot-take-over", "drill-old")
-DRILL_DAYS_MAX = 400  # once a year, and some weeks to find an evening
-CHECK_DAYS_MAX = 30  # later nobody knows whether it is still true
+DRILL_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
+CHECK_DAYS_MAX = 30  # an older check may no longer be true
 _DAY = 86_400
 
 
 def drill_findings(facts: Facts) -> Iterator[Finding]:
-    """The findings of checks and drills, for services that still exist. Nothing is said where nobody has ever used the drill."""
+    """Yield the findings from checks and drills, for services that still exist. There are none if drills were never
+    used.
+    """
     if facts.cib is None or facts.drills is None or facts.is_planned:
         return
     for check in facts.drills.checks:

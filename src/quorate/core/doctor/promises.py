@@ -1,6 +1,9 @@
-"""Findings about failover without a fence device: what the nodes promise, what that costs, and what keeps them from promising it.
+"""The doctor's findings about failover without a fence device: what the nodes promise, what that costs, and what
+prevents a promise.
 
-The promises of a running cluster are those that its nodes have stated. Otherwise they follow from the options (`core/promises/choice`).
+A "promise" is a node's guarantee to self-fence within a known time (`off_ms`), after which the other nodes may start
+its services. In a running cluster, the promises are those that the nodes have stated. Otherwise they are derived from
+the options (`core/promises/choice`).
 
 Source: docs/decisions/0500-self-fencing-promises.md.
 """
@@ -38,7 +41,7 @@ CODES = (
     "watchdog-wait-short",
     "watchdog-wait-unused",
 )
-_EMULATED_WATCHDOG = "i6300ESB timer"  # the identity of QEMU's card
+_EMULATED_WATCHDOG = "i6300ESB timer"  # the identity of QEMU's emulated watchdog
 _HYPERVISOR_AGENTS = (
     "fence_aliyun", "fence_aws", "fence_azure_arm", "fence_gce", "fence_ibm_powervs", "fence_ibm_vpc", "fence_kubevirt", "fence_ldom",
     "fence_lpar", "fence_nutanix_ahv", "fence_openstack", "fence_ovirt", "fence_pve", "fence_rhevm", "fence_vbox", "fence_virsh",
@@ -81,7 +84,9 @@ def _longest_ms(promises: Sequence[NodePromise]) -> int:
 
 
 def _failover_s(facts: Facts, off_ms: int) -> int:
-    """Return the failover time for a promise in whole seconds, with the lease of a grant that the serving node holds at all times."""
+    """Return the failover time for a promise, in whole seconds. It includes the lease of an arbiter's grant that the
+    active node holds permanently.
+    """
     settings, timing = facts.settings, timing_of(facts.settings)
     leases = [
         arbiter.lease_among(len(settings.nodes), settings.token_ms) for arbiter in settings.arbiters if arbiter.hold
@@ -192,7 +197,7 @@ def _late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Fi
 
 
 def _databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
-    """Yield advice if a database gets the short time that nobody has chosen."""
+    """Yield advice if a database gets the short automatic failover time, which the operator did not choose."""
     automatic = [entry for entry in promises if entry.promise.reason == "auto"]
     names = (
         tuple(primitive.get("id", "") for primitive in all_primitives(cib) if is_database(cib, primitive))
@@ -211,7 +216,9 @@ def _databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
 
 
 def _slow_failover(facts: Facts, cib: Cib, stance: Stance, promises: Sequence[NodePromise]) -> Iterator[Finding]:
-    """Yield the command for a quick failover, if the cluster depends on the wait and nobody has chosen its time."""
+    """Yield advice on a faster failover, if the cluster depends on the self-fencing wait and the operator has not
+    chosen its length.
+    """
     slow = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
     has_device = stance.fencing and any(device.agent != WATCHDOG_AGENT for device in stance.devices)
     is_chosen = any(text.lower() == CLEAN_STOP for text in option_texts(cib, FAILOVER_TIME))
@@ -233,6 +240,7 @@ def _slow_failover(facts: Facts, cib: Cib, stance: Stance, promises: Sequence[No
 
 
 def _pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
+    """Yield advice for nodes whose watchdog pauses together with the node: virtual machines, and nodes with softdog."""
     if stance.fencing and any(device.agent.startswith(_HYPERVISOR_AGENTS) for device in stance.devices):
         return
     machines = {facts.settings.node: (facts.machine.is_virtual, facts.machine.watchdog_identity)}

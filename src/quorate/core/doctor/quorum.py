@@ -1,5 +1,7 @@
-"""Findings about who goes on when the nodes lose sight of each other: quorum, its policy, arbiters, the store, and the paths that they
-share.
+"""The doctor's findings about which partition continues when the nodes lose contact.
+
+They cover quorum, no-quorum-policy, arbiters (external tie-breakers), the two-node store, and the network paths that
+these share.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _of_settings(each: Advice, source: str) -> Finding:
-    """What quorate.toml allows and is unwise."""
+    """Return the finding for a setting that quorate.toml allows but that is unwise."""
     return Finding(
         code=each.code,
         severity=_SEVERITIES.get(each.code, Severity.WARNING),
@@ -66,7 +68,7 @@ def _policy(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if stance.policy != "ignore" or stance.votes:
         return
     if two and facts.settings.quorum.two_node:
-        return  # each of two may go on alone in any case: fencing decides, not the policy
+        return  # either node may continue alone anyway, so fencing decides and not the policy
     if not stance.can_fence:
         severity, what = Severity.UNSAFE, say("doctor.policy-ignore-unfenced")
     elif two:
@@ -84,7 +86,7 @@ def _policy(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 
 def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """What objects or postpones decides nothing."""
+    """Yield a finding if the only arbiters can veto or postpone. Such arbiters cannot decide between two partitions."""
     others = [arbiter for arbiter in facts.settings.arbiters if arbiter.nature is not Nature.VOTE]
     if stance.votes or not others or not stance.both_may_go_on or stance.can_fence:
         return
@@ -100,7 +102,7 @@ def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )
 
 
-# Findings about the store of two nodes: it goes on without a lost node only when that one's power is surely off.
+# The two-node store continues without a lost node only when that node is certainly powered off.
 
 POWER, NO_WAIT = "store-no-power", "store-no-wait"
 STORE_CODES = (
@@ -108,12 +110,12 @@ STORE_CODES = (
     NO_WAIT,
     "store-impatient",
     "store-trouble",
-)  # the last two: of the nodes' own reports (`tools/doctor/machine`)
+)  # the last two come from the nodes' own reports (`tools/doctor/machine`)
 DISK_AGENTS = (
     "fence_scsi",
     "fence_mpath",
     "fence_ifmib",
-)  # they take away a disk or a network port; the memory of the node lives on
+)  # these cut off a disk or a network port; the node keeps running with its memory intact
 
 
 def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -133,9 +135,9 @@ def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )
 
 
-# Findings about what heartbeats and arbiters have in common: two paths over one switch are one path.
-# Which switch a cable ends in is not known. What is known: the networks of the addresses, and on this machine the interfaces and the
-# cards that carry them. Where this machine does not have the address, networks are taken to be /24 (IPv6: /64).
+# Findings about paths that heartbeats and arbiters share: two paths through one switch are really one. The doctor
+# cannot know which switch a cable goes to. It knows the networks of the addresses and, on this machine, the interfaces
+# and their NICs. If this machine does not have an address, its network is assumed to be a /24 (IPv6: /64).
 
 _PREFIX = {4: 24, 6: 64}
 
@@ -149,7 +151,7 @@ def shared_paths(facts: Facts) -> Iterator[Finding]:
 
 
 def _card(facts: Facts, link: NetworkLink) -> Card:
-    """The network card of this node's address on a link."""
+    """Return the network interface of this node's address on a link."""
     address = link.addresses[facts.settings.node]
     return facts.machine.cards.get(address) or Card(interface="", network=_guessed(address), carrier="")
 
@@ -160,7 +162,7 @@ def _guessed(address: str) -> str:
 
 
 def _shared(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
-    """Pairs of links that one fault takes away together; a serial line beside them is a path of its own."""
+    """Yield a finding for each pair of links that a single fault would take down. A serial line is an independent path."""
     for one, other in itertools.combinations(links, 2):
         a, b = _card(facts, one), _card(facts, other)
         if a.network == b.network:
@@ -183,7 +185,7 @@ def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Findi
         hosts = addresses_of(arbiter)
         yield from _on_a_node(facts.settings, arbiter, hosts)
         if len(links) != len(facts.settings.my_links) or not links or arbiter.nature is Nature.POSTPONE:
-            continue  # a serial line outlives every switch
+            continue  # a serial line survives any switch failure
         networks = {_card(facts, link).network for link in links}
         if hosts and len(networks) == 1 and all(_is_in(host, next(iter(networks))) for host in hosts):
             yield Finding(
@@ -196,7 +198,7 @@ def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Findi
 
 
 def addresses_of(arbiter: Arbiter) -> tuple[str, ...]:
-    """IP addresses and `localhost` at which it is asked; names are not looked up."""
+    """Return the IP addresses, and `localhost`, at which the arbiter is contacted. Host names are not resolved."""
     if arbiter.kind == "reference":
         found = arbiter.option("addresses").split()
     else:
@@ -220,15 +222,15 @@ def _is_in(host: str, network: str) -> bool:
 
 
 def _on_a_node(settings: Settings, arbiter: Arbiter, hosts: tuple[str, ...]) -> Iterator[Finding]:
+    """Yield a finding for each address of the arbiter that belongs to a cluster node."""
     owners: dict[str, str] = {
         address: node
         for link in settings.links
         if not isinstance(link, SerialLink)
         for node, address in link.addresses.items()
     }
-    on_one_machine = any(
-        ipaddress.ip_address(each).is_loopback for each in owners
-    )  # a trial: nobody else is asked there
+    # In a trial cluster on one machine, a local arbiter is expected.
+    on_one_machine = any(ipaddress.ip_address(each).is_loopback for each in owners)
     for host in hosts:
         address = _parsed(host)
         if host == "localhost" or (address is not None and address.is_loopback):

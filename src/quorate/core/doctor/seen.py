@@ -1,4 +1,8 @@
-"""The states of the nodes and services of a running cluster, and what the status shows of the causes."""
+"""The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
+
+`verdict` builds its summary of the cluster from these. A `Point` is one statement of that summary, and `Said` and
+`Sentence` are localized messages.
+"""
 
 from __future__ import annotations
 
@@ -38,25 +42,29 @@ _STATES: dict[str, NodeState] = {
 
 
 def being_fenced(reply: StatusReply) -> dict[str, FenceRecord]:
+    """Return the pending fencing operations, by target. Unfencing is left out."""
     return {fence.target: fence for fence in reply.fences if fence.state == "pending" and fence.action != "on"}
 
 
 def state_of_node(node: NodeFacts, fenced: dict[str, FenceRecord]) -> NodeState:
     if node.name in fenced:
         return "fencing"
-    if not node.presence and node.in_view:  # a manager that does not tell it yet
+    if not node.presence and node.in_view:  # from a manager that does not report presence yet
         return "online" if node.manager and node.synced else "joining"
     return _STATES.get(node.presence, "absent")
 
 
 def state_beside(node: Node, fenced: Collection[str]) -> NodeState:
-    """The state of a remote or guest node, which is no member."""
+    """Return the state of a remote or guest node, which is not a cluster member."""
     return "fencing" if node.name in fenced else "online" if node.online else "absent" if node.unclean else "off"
 
 
 class ClusterStates:
-    """The states of the nodes and services of a running cluster. `nodes` has members and remote nodes. `services` has those that should run
-    here, with their states."""
+    """The states of the nodes and services of a running cluster.
+
+    `nodes` has the states of members and remote nodes. `services` has the services that should run in this cluster,
+    with their states.
+    """
 
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply
@@ -78,7 +86,9 @@ class ClusterStates:
 
     @cached_property
     def planned(self) -> WorkingSet:
-        """What the cluster is to do next: only asked for where nothing else says why a service does not run."""
+        """The scheduler's plan for the next transition. It is computed only if nothing else explains why a service is
+        not running.
+        """
         found = schedule(self.cib.root, self.ws.now).working_set
         assert found is not None
         return found
@@ -94,11 +104,11 @@ class ClusterStates:
 
     @property
     def resting(self) -> tuple[str, ...]:
-        """Nodes that are here and take nothing: in standby or in maintenance."""
+        """The online nodes that accept no services, because they are in standby or maintenance."""
         return tuple(node.name for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
 
     def waking(self) -> tuple[str, ...]:
-        """The commands that let these nodes take services again."""
+        """Return the commands that let the nodes in standby or maintenance accept services again."""
         nodes = [self.ws.node_by_name[name] for name in self.resting]
         standby = " ".join(node.name for node in nodes if node.standby and not node.is_updated)
         online = [f"crm node online {standby}"] if standby else []
@@ -130,12 +140,12 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
         yield rsc
 
 
-# What is wrong with a service, as far as the status shows it: why it is down, and since when.
+# The following functions find out from the status why a service is down, and since when.
 
-EPISODE_S = 120  # failures and stops that follow each other so closely are one trouble
-AT_REST = ("cluster.no-node", "cluster.all-standby")  # why something is down: no node takes anything
+EPISODE_S = 120  # failures and stops this close together count as one incident
+AT_REST = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
 _TIMED_OUT = "2"  # op-status
-_ANSWERS = {  # by the exit code of an agent
+_ANSWERS = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
     "5": say("cluster.not-installed"),
@@ -145,7 +155,7 @@ _ANSWERS = {  # by the exit code of an agent
 
 
 def why_down(seen: ClusterStates, rsc: Resource) -> Said:
-    """Why a service is down; "" where only the scheduler's reasons say more."""
+    """Return why a service is down, or "" if only the scheduler's reasons can explain it."""
     failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
     if failed:
         return _failure(failed)
@@ -168,7 +178,9 @@ def why_down(seen: ClusterStates, rsc: Resource) -> Said:
 
 
 def _failure(found: Collection[Operation]) -> Sentence:
-    """The last one, with all nodes on which the same has failed: one name alone would suggest that another node can do it."""
+    """Describe the last failure, with all nodes on which the same operation failed. Naming only one would suggest that
+    another node can run it.
+    """
     last = max(found, key=lambda each: (each.task == "stop", each.last_change or 0))
     alike = sorted((each for each in found if each.task == last.task), key=lambda each: each.node.index)
     nodes = tuple(dict.fromkeys(each.node.name for each in alike))
@@ -185,9 +197,9 @@ def _failure(found: Collection[Operation]) -> Sentence:
 
 
 def reason_of(failed: Operation) -> Said:
-    """What its agent has said, or what its exit code means."""
+    """Return the agent's exit reason, or else the meaning of its exit code."""
     reason = exit_reason(failed.xml)
-    reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # other sentences follow
+    reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # more text follows it
     if reason:
         return reason
     rc = failed.xml.get("rc-code") or "?"
@@ -196,7 +208,7 @@ def reason_of(failed: Operation) -> Said:
 
 
 def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
-    """The agent says which instance may be promoted."""
+    """Return why no instance is promoted, according to the agent's promotion scores, or "" if they allow a promotion."""
     scores = [
         agents_score(seen.ws, child, node)
         for child in rsc.children
@@ -213,7 +225,7 @@ def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
 
 
 def _soon(seen: ClusterStates, rsc: Resource) -> Said:
-    """Nothing keeps it away: whether the cluster is about to start it."""
+    """Return a message if the cluster is about to start this service, which nothing bans, or else ""."""
     parts = [seen.planned.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on]
     node = next(
         (part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), ""
@@ -222,14 +234,16 @@ def _soon(seen: ClusterStates, rsc: Resource) -> Said:
 
 
 def more_time(rsc: Resource) -> Said:
-    """The advice for a service whose starts have all run out of time; else ""."""
+    """Return the advice for a service whose starts have all timed out, or else ""."""
     failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
     is_slow = bool(failed) and all(each.task == "start" and each.xml.get("op-status") == _TIMED_OUT for each in failed)
     return say("cluster.more-time") if is_slow else ""
 
 
 def not_tried(seen: ClusterStates, rsc: Resource) -> tuple[str, ...]:
-    """Nodes that are off, might run it, and have no failure of it that is known. None where it has not failed."""
+    """Return the nodes that are off, could run the service, and have no recorded failure of it. The result is empty if
+    it has not failed at all.
+    """
     failed = {each.node.name for part in primitives_of(rsc) for each in part.failures}
     away = [
         seen.ws.node_by_name[name] for name in seen.those("off") if name in seen.ws.node_by_name and name not in failed
@@ -239,8 +253,11 @@ def not_tried(seen: ClusterStates, rsc: Resource) -> tuple[str, ...]:
 
 
 def since(rsc: Resource) -> int | None:
-    """The time at which the last trouble began, as far as the histories say: they keep the last stop and the last failure on each node.
-    When a start is tried again and again, they forget its beginning."""
+    """Return when the service's last incident began, or None if that is unknown.
+
+    The history keeps only the last stop and the last failure on each node, so the beginning is lost when a start is
+    retried repeatedly.
+    """
     parts = list(primitives_of(rsc))
     if any(_is_retried(part) for part in parts):
         return None
@@ -259,11 +276,13 @@ def _is_retried(rsc: Resource) -> bool:
     return any(1 < count < INFINITY for count in counts)
 
 
-# Services that run in two places at once, or may do so: what must run only once damages its data there.
+# Services that run, or may be running, on two nodes at once. A service that must run only once then damages its data.
 
 
 def found_twice(seen: ClusterStates) -> Iterator[Point]:
-    """A primitive has one place, and each instance of a clone too; a live migration has two."""
+    """Yield a point for each primitive or clone instance that runs on more than one node, except during a live
+    migration.
+    """
     for rsc, _ in seen.services:
         for part in primitives_of(rsc):
             nodes = tuple(node.name for node in part.running_on if node.online)
@@ -273,7 +292,11 @@ def found_twice(seen: ClusterStates) -> Iterator[Point]:
 
 
 def _end(rsc: Resource, part: Resource) -> Sentence:
-    """Who ends it. What the cluster starts again may go on with the damaged data, so it is stopped before somebody has looked."""
+    """Return the message that says whether the cluster or the operator ends the duplicate.
+
+    A service that the cluster restarts may continue with damaged data, so the advice is to stop it until the data has
+    been checked.
+    """
     if part.blocked:
         return say("cluster.left-twice")
     if not part.managed:
@@ -283,7 +306,10 @@ def _end(rsc: Resource, part: Resource) -> Sentence:
 
 
 def perhaps_twice(seen: ClusterStates) -> Iterator[Point]:
-    """Where an agent only fails since the boot, the cluster has started nothing. The machine itself may have."""
+    """Yield a point for services that may also be running on a node where their agent has only failed since the boot.
+
+    The cluster has started nothing there, but the machine itself may have.
+    """
     found = [each for each in all_unseen(seen.ws) if each.is_served and each.is_lasting and each.node.online]
     if not found:
         return
@@ -299,5 +325,5 @@ def perhaps_twice(seen: ClusterStates) -> Iterator[Point]:
 
 
 def _answer(unseen: Unseen) -> Said:
-    """What its agent said last."""
+    """Return the agent's last exit reason, or "" while an operation is in flight."""
     return "" if unseen.is_under_way else say("cluster.as-answered", reason=reason_of(unseen.operations[-1]))

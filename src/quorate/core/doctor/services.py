@@ -1,4 +1,8 @@
-"""Findings about resources: who would notice that one has died, whether they stop before a lock runs out, and where they go."""
+"""The doctor's findings about resources, and helpers that read resources from the configuration.
+
+It checks whether a resource's failure would be noticed, whether resources stop before their lock expires, and where
+they are placed.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +68,9 @@ def _dlm(cib: Cib) -> Iterator[Finding]:
 
 
 def _addresses(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
-    """The same floating address twice: two nodes would answer for it, and whichever stops takes it from the other."""
+    """Yield a finding for each virtual IP that is configured twice. Two nodes would answer for it, and stopping one
+    resource takes it from the other.
+    """
     found: dict[str, list[str]] = {}
     for primitive in primitives:
         if kind_of(cib, primitive)[2] in _ADDRESSES and (address := parameters_of(cib, primitive).get("ip")):
@@ -82,7 +88,7 @@ def _addresses(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
 
 
 def unwatched(cib: Cib, primitives: Iterable[Element]) -> list[str]:
-    """Those of which there is one instance in the cluster, or one that is promoted, and nobody looks after it."""
+    """Return the ids of the primitives that have a single or a promoted instance, and no recurring monitor for it."""
     return [
         primitive.get("id", "")
         for primitive in primitives
@@ -109,7 +115,7 @@ def _unwatched(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
 
 
 def _new_monitors(cib: Cib, primitive: Element) -> Iterator[str]:
-    """Each has an interval of its own."""
+    """Yield the commands that add the missing monitors, each with a distinct interval."""
     taken = {parse_interval_ms(each.get("interval"), 0) or 0 for each in _monitors(cib, primitive)}
     free = (seconds for seconds in range(20, 60) if seconds * 1000 not in taken)
     if not taken or not _is_promotable(primitive):
@@ -119,7 +125,9 @@ def _new_monitors(cib: Cib, primitive: Element) -> Iterator[str]:
 
 
 def _is_exclusive(primitive: Element) -> bool:
-    """Whether a primitive is not one of many alike: it is outside of clones, or in one that is globally unique or promotable."""
+    """Return whether a primitive is not one of many identical instances: it is not cloned, or its clone is globally
+    unique or promotable.
+    """
     for holder in primitive.iterancestors(*_CLONES):
         if holder.tag == "bundle":
             return False
@@ -148,13 +156,15 @@ def _monitors(cib: Cib, primitive: Element) -> list[Element]:
 
 
 def _is_watched(cib: Cib, primitive: Element) -> bool:
-    """A promoted instance has monitors of its own."""
+    """Return whether the primitive has a recurring monitor. A promotable one needs a monitor for the promoted role."""
     is_promotable = _is_promotable(primitive)
     return any(not is_promotable or each.get("role") in ("Promoted", "Master") for each in _monitors(cib, primitive))
 
 
 def _lock(cib: Cib, lock: Element) -> Iterator[Finding]:
-    """What is ordered after `ocf:quorate:lock` must have stopped before another node can have the lock."""
+    """Yield the findings for an `ocf:quorate:lock` resource. Everything ordered after it must have stopped before
+    another node can get the lock.
+    """
     name = lock.get("id", "")
     after = started_after(cib)
     guarded = after.get(name, set())
@@ -181,7 +191,7 @@ def _lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
         )
     if (pair_value(sets, "on_loss") or "nothing") != "nothing":
-        return  # what has not stopped goes down with its node
+        return  # whatever has not stopped goes down with its node
     needed_ms = _longest_stop_ms(cib, after, name)
     if needed_ms > plan.stop_ms:
         yield Finding(
@@ -195,8 +205,8 @@ def _lock(cib: Cib, lock: Element) -> Iterator[Finding]:
 
 
 def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
-    """The time of the chain of stops that takes longest; a circle of orders is gone through once."""
-    known: dict[str, int] = {}  # name -> its own stop and all before it
+    """Return the duration of the longest chain of stops. A cycle of ordering constraints is followed only once."""
+    known: dict[str, int] = {}  # name -> its own stop plus the stops that must precede it
     begun: set[str] = set()
     stack = [lock]
     while stack:
@@ -212,7 +222,7 @@ def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
     return known[lock]
 
 
-# What a resource of the configuration is, and in which order resources start.
+# Helpers that read a resource's definition, and the start order, from the configuration.
 
 
 def _template(cib: Cib, primitive: Element) -> Element | None:
@@ -221,14 +231,14 @@ def _template(cib: Cib, primitive: Element) -> Element | None:
 
 
 def kind_of(cib: Cib, primitive: Element) -> tuple[str, str, str]:
-    """Class, provider and type."""
+    """Return the primitive's class, provider and type."""
     template = _template(cib, primitive)
     source = primitive if template is None else template
     return source.get("class") or "", source.get("provider") or "", source.get("type") or ""
 
 
 def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
-    """Those of its template, too."""
+    """Return the primitive's parameters, including those of its template."""
     found: dict[str, str] = {}
     for holder in (primitive, _template(cib, primitive)):
         for each in ordered_sets(holder, "instance_attributes") if holder is not None else ():
@@ -238,7 +248,7 @@ def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
 
 
 def top_of(cib: Cib, name: str) -> str:
-    """The group or clone that a resource is in, or itself."""
+    """Return the id of the outermost group or clone that contains the resource, or its own id."""
     element = cib.find_id(name)
     while (
         element is not None
@@ -255,7 +265,7 @@ def all_primitives(cib: Cib) -> list[Element]:
 
 
 def started_after(cib: Cib) -> dict[str, set[str]]:
-    """primitive -> primitives that are started after it, and so stopped before it, directly."""
+    """Map each primitive to the primitives that are started directly after it, and therefore stopped before it."""
     found: dict[str, set[str]] = {}
 
     def add(first: list[str], then: list[str]) -> None:
@@ -284,13 +294,14 @@ def started_after(cib: Cib) -> dict[str, set[str]]:
 
 
 def primitives_in(cib: Cib, name: str) -> list[str]:
-    """Itself, or the members of a group or clone."""
+    """Return the id of the primitive itself, or the ids of the primitives in a group or clone."""
     element = cib.find_id(name)
     return [each.get("id", "") for each in element.iter("primitive")] if element is not None else []
 
 
-# Moves that were never taken back, clones that wait for each other, services that move home. A value with a rule counts as given: when it
-# holds is not looked at. A move with a lifetime ends by itself and is not told.
+# Findings about placement: moves that were never cleared, clones that are not interleaved, and services without
+# stickiness. A value with a rule counts as set; the rule is not evaluated. A move with a lifetime expires by itself and
+# is not reported.
 
 _PREFER, _BAN = "cli-prefer-", "cli-ban-"
 _CLONE_TAGS = ("clone", "master")
@@ -324,7 +335,9 @@ def _moves(cib: Cib) -> Iterator[Finding]:
 
 
 def _waiting_clones(cib: Cib) -> Iterator[Finding]:
-    """The clone that comes later decides, for starts and for stops."""
+    """Yield a finding for ordered clones without interleave. The setting of the later clone applies, for both starts
+    and stops.
+    """
     names = [
         name for name in dict.fromkeys(_after_clones(cib)) if not is_true(_given(cib, cib.find_id(name), "interleave"))
     ]
@@ -343,6 +356,7 @@ def _waiting_clones(cib: Cib) -> Iterator[Finding]:
 
 
 def _after_clones(cib: Cib) -> Iterator[str]:
+    """Yield the clones that a mandatory ordering constraint places after another clone."""
     constraints = cib.section("constraints")
     for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
         if (order.get("kind") or "Mandatory") != "Mandatory" or order.get("score") == "0":
@@ -368,7 +382,9 @@ def _after_clones(cib: Cib) -> Iterator[str]:
 
 
 def _clone(cib: Cib, name: str) -> str:
-    """The clone that a constraint means: itself, or what the named resource is in."""
+    """Return the id of the clone that a constraint refers to: the named resource or the clone that contains it. Return
+    "" if there is none.
+    """
     found = cib.find_id(name)
     holders = (found, *found.iterancestors(*_CLONE_TAGS)) if found is not None else ()
     return next((each.get("id", "") for each in holders if each.tag in _CLONE_TAGS), "")
@@ -379,8 +395,7 @@ def _homesick(cib: Cib) -> Iterator[Finding]:
         primitive.get("id", "")
         for primitive in all_primitives(cib)
         if primitive.get("class") != "stonith"
-        and next(primitive.iterancestors(*_CLONE_TAGS, "bundle"), None)
-        is None  # instances of a clone stay by themselves
+        and next(primitive.iterancestors(*_CLONE_TAGS, "bundle"), None) is None  # clone instances are sticky by default
         and _given(cib, primitive, "resource-stickiness") is None
     ]
     if names:
@@ -395,7 +410,7 @@ def _homesick(cib: Cib) -> Iterator[Finding]:
 
 
 def _given(cib: Cib, resource: Element | None, name: str) -> str | None:
-    """The value of a meta attribute: of the resource, its template, what it is in, or the defaults."""
+    """Return the value of a meta attribute from the resource, its template, its parents or the defaults, in that order."""
     if resource is None:
         return None
     template = cib.find_id(resource.get("template") or "")

@@ -1,7 +1,11 @@
-"""How the cluster stands: what there is to say of it, the most important first. Console, `crm_mon`, doctor, API and metrics show this.
+"""The verdict: a summary of the cluster's current state, as a list of statements (`Point`) with the most important
+first.
 
-Decided here: the order. First what is down, then what the next loss would take down, then the rest. The first point answers "how is it?",
-so it is true by itself. Nothing is said that the manager or the status does not know, and nothing that is over.
+The console, `crm_mon`, the doctor, the API and the metrics all show it. The order is: what is down, then what the next
+node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. Only
+what the manager or the CIB status knows is reported, and nothing that is already over.
+
+`Said` and `Sentence` are localized messages. An arbiter is a tie-breaker outside the cluster.
 """
 
 from __future__ import annotations
@@ -33,9 +37,9 @@ from .seen import (
     why_down,
 )
 
-_IF_OVER = say("cluster.if-over")  # before a command that takes back what somebody has set
-_ONES_WORD = ("stonith_admin --confirm", "quorate takeover")  # commands that only help where they say what is true
-_OF_SETTINGS = (  # somebody chose it
+_IF_OVER = say("cluster.if-over")  # introduces a command that undoes an operator's setting
+_ONES_WORD = ("stonith_admin --confirm", "quorate takeover")  # these assert a fact, and help only if it is true
+_OF_SETTINGS = (  # warnings about settings that the operator chose
     "manager.fencing-off",
     "promise.fencing-off",
     "manager.quorum-ignored",
@@ -45,10 +49,12 @@ _OF_SETTINGS = (  # somebody chose it
 
 
 def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
-    """What there is to say of the cluster: at least one point, the most important first. `cib` is the document of the reply."""
+    """Return the summary of the cluster: at least one point, the most important first. `cib` is the CIB that came with
+    `reply`.
+    """
     if not reply.configuration_synced:
         return (remark("error", "not-joined", node=reply.node),)
-    if not reply.nodes or cib.root.find("status/node_state") is None:  # by access lists
+    if not reply.nodes or cib.root.find("status/node_state") is None:  # hidden by ACLs
         return (remark("warning", "nodes-hidden"),)
     seen = ClusterStates(cib, now, reply)
     points = [*_down(seen), *(replace(point, rank=Rank.NEXT) for point in _next(seen))]
@@ -56,6 +62,7 @@ def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
 
 
 def _down(seen: ClusterStates) -> Iterator[Point]:
+    """Yield the points about what is down now."""
     reply, lost = seen.reply, seen.those("absent", "fencing")
     yield from found_twice(seen)
     if not _goes_on_alone(reply) and (not reply.quorate or any(waiting.stops_all for waiting in reply.waiting)):
@@ -104,9 +111,8 @@ def _down(seen: ClusterStates) -> Iterator[Point]:
     elif (others := tuple(name for name in lost if name not in there)) and not (stopped and reply.quorate):
         commands = _commands(reply, others)
         runs: Said = "" if down or blocked or unseen or at_work else say("cluster.and-all-run")
-        is_awaited = (
-            any(node.name in others for node in reply.nodes) and seen.ws.fencing_enabled
-        )  # each start waits for their fencing
+        # Every start has to wait until these nodes are fenced.
+        is_awaited = any(node.name in others for node in reply.nodes) and seen.ws.fencing_enabled
         if runs and reply.quorate and seen.services and is_awaited:
             runs = say("cluster.and-all-run-once")
         told = replace(
@@ -116,6 +122,7 @@ def _down(seen: ClusterStates) -> Iterator[Point]:
 
 
 def _at_work(seen: ClusterStates, names: tuple[str, ...]) -> Point:
+    """Return the point for services that are being started, stopped or probed."""
     states = {state for rsc, state in seen.services if rsc.id in names}
     work = say("cluster.work-start") if states == {"starting"} else say("cluster.work-stop")
     work = say("cluster.work-both") if len(states) > 1 else work
@@ -126,7 +133,9 @@ def _at_work(seen: ClusterStates, names: tuple[str, ...]) -> Point:
 
 
 def _commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
-    """The commands that ask the device which has not fenced one of the nodes, or that answer the question about the first one."""
+    """Return the command that queries the device that failed to fence one of the nodes, or else the commands that
+    answer the failover question about the first of them.
+    """
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
     asked = next((each.node for each in reply.questions if each.node in nodes and "now" in each.words), None)
@@ -134,7 +143,7 @@ def _commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str, ...]:
 
 
 def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
-    """The device that was to fence one of the nodes and could not; "" where the manager names none."""
+    """Return the device that failed to fence one of the nodes, or "" if the manager names none."""
     for each in reply.waiting:
         look = each.said.fields.get("look") if each.said is not None and each.said.fields.get("node") in nodes else None
         while isinstance(look, Sentence) and look.code != "manager.fencing-fails":
@@ -145,30 +154,33 @@ def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
 
 
 def _untaken(reply: StatusReply, names: tuple[str, ...], nodes: Collection[str]) -> dict[str, Said]:
-    """Whether what lost nodes held is started elsewhere, and why not. A side without quorum cannot know what others do."""
+    """Return the message fields that say why the services of lost nodes are not started elsewhere.
+
+    A partition without quorum cannot know what the other nodes do.
+    """
     fails: Said = say("cluster.and-fencing-fails") if _failing_device(reply, nodes) else ""
     return {"fails": fails, "waits": say("cluster.so-it-waits", names=names) if reply.quorate else ""}
 
 
 def _step(reply: StatusReply, nodes: Collection[str]) -> Said:
-    """What the manager says is to be done about the first of these lost nodes."""
+    """Return the manager's advice for the first of these lost nodes."""
     told = (each.said for each in reply.waiting if each.said is not None and each.said.fields.get("node") in nodes)
     return next((step for said in told if (step := problem_and_remedy(said)[1])), "")
 
 
 def _goes_on_alone(reply: StatusReply) -> bool:
-    """Whether this side goes on without quorum, because somebody has configured it so."""
+    """Return whether this partition continues without quorum, because it is configured to."""
     return not reply.quorate and "fence" in reply.rights
 
 
 def _standstill(reply: StatusReply) -> Point:
-    """The manager says what is waited for."""
+    """Return the point that the cluster cannot act, with what the manager is waiting for."""
     waiting = next((each for each in reply.waiting if each.stops_all), None)
     found = remark("error", "stands-still" if reply.quorate else "no-quorum")
     if waiting is None:
         return found
     why, step = (waiting.text, "") if waiting.said is None else problem_and_remedy(waiting.said)
-    if waiting.code == "votes":  # `found` says the same
+    if waiting.code == "votes":  # `point` already says this
         why = ""
     elif waiting.code == "scheduler":
         why = say("cluster.scheduler-fails", node=reply.dc or "")
@@ -189,7 +201,7 @@ def _stopped(seen: ClusterStates, down: Sequence[Resource], lost: tuple[str, ...
 
 
 def _about(seen: ClusterStates, services: Sequence[Resource], point: Point) -> Point:
-    """The point about these services, with the reason of the first one that has any, and what to do."""
+    """Return the point with these services, the reason of the first service that has one, and the step to take."""
     told = ((rsc, why) for rsc in services if (why := why_down(seen, culprit(rsc) or rsc)))
     first, why = next(told, (services[0], ""))
     blamed = culprit(first) or first
@@ -211,6 +223,7 @@ def _about(seen: ClusterStates, services: Sequence[Resource], point: Point) -> P
 
 
 def _next(seen: ClusterStates) -> Iterator[Point]:
+    """Yield the points about what the next node failure would take down."""
     reply = seen.reply
     yield from _updated(reply)
     if reply.questions:
@@ -228,11 +241,11 @@ def _next(seen: ClusterStates) -> Iterator[Point]:
             remark("notice", "unwatched"), step=_IF_OVER, commands=("crm configure property maintenance-mode=false",)
         )
         return
-    if not reply.quorate and "fence" not in reply.rights:  # with no-quorum-policy=ignore all goes on
+    if not reply.quorate and "fence" not in reply.rights:  # with no-quorum-policy=ignore, everything continues
         return
     yield from perhaps_twice(seen)
-    yield from _unfenced(seen)  # first, as in the doctor: it lasts when the nodes that are away are back
-    if away := _thin(reply):  # then any lost node is an outage, fenced or not
+    yield from _unfenced(seen)  # first, as in the doctor, because it persists after the offline nodes are back
+    if away := _thin(reply):  # then any further node failure is an outage, fenced or not
         yield replace(remark("warning", "next-quorum", nodes=away), step=_back(seen, away))
     running = [rsc for rsc, state in seen.services if serves(rsc) and state != "unknown"]
     yield from _bound(seen, [found for rsc in running if rsc.managed and (found := bound(seen.ws, rsc)) is not None])
@@ -250,7 +263,7 @@ def _next(seen: ClusterStates) -> Iterator[Point]:
 
 
 def _updated(reply: StatusReply) -> Iterator[Point]:
-    """The points about an update. They come first, because the update is why a node is away or empty."""
+    """Yield the points about a rolling update. They come first, because the update is why a node is offline or empty."""
     for said in reply.sentences:
         if said.code.startswith("update."):
             what, step = problem_and_remedy(said)
@@ -261,8 +274,11 @@ def _updated(reply: StatusReply) -> Iterator[Point]:
 
 
 def _back(seen: ClusterStates, away: Collection[str]) -> Said:
-    """What brings nodes back that are off. A lost one is dealt with first, and an update brings back its own. One that starts and sees
-    nobody may go on alone, too."""
+    """Return the advice on bringing back nodes that are off, or "".
+
+    There is none for a lost node, which must be dealt with first, or for a node that an update brings back itself. If
+    quorum is ignored, a node that starts and sees no peer may continue alone too, so the advice differs.
+    """
     if not {*away} <= {*seen.those("off")} or any(node.is_updated and node.name in away for node in seen.ws.nodes):
         return ""
     if all(node.presence == "left" for node in seen.reply.nodes if node.name in away):
@@ -277,13 +293,13 @@ def _names_of(part: Resource) -> Iterator[str]:
 
 
 def _thin(reply: StatusReply) -> tuple[str, ...]:
-    """Nodes without which one more loss costs the quorum."""
+    """Return the absent nodes without which one more failure loses quorum."""
     told = next((said for said in reply.sentences if said.code == "manager.thin-quorum"), None)
     return () if told is None else tuple(map(str, told.fields["nodes"]))  # type: ignore[arg-type]  # names
 
 
 def _managing(rsc: Resource) -> str:
-    """The command that lets the cluster look after it again."""
+    """Return the command that makes the cluster manage the resource again."""
     resting = [node.name for part in primitives_of(rsc) for node in part.running_on if node.maintenance]
     if resting:
         return f"crm node ready {resting[0]}"
@@ -303,7 +319,7 @@ def _unfenced(seen: ClusterStates) -> Iterator[Point]:
 
 
 def _bound(seen: ClusterStates, found: Sequence[Bound]) -> Iterator[Point]:
-    """Those with the same reason together."""
+    """Yield the points about services that can run on no other node, one for each reason."""
     alone = [each for each in found if each.why == "alone"]
     resting, off = seen.resting, seen.those("off")
     if alone and resting:
@@ -335,11 +351,12 @@ def _bound(seen: ClusterStates, found: Sequence[Bound]) -> Iterator[Point]:
 
 
 def _crowded(seen: ClusterStates) -> Iterator[Point]:
-    """The services of one lost node need more memory than there is elsewhere."""
+    """Yield a point for each node whose services would not fit into the memory of the other nodes."""
     for each in crowded(seen.cib, seen.ws.now, seen.reply.usage):
         yield Point(level="warning", said=each.said, services=each.services, commands=("quorate usage",))
 
 
+# The reason, the level of its point, and the command to suggest.
 _BOUND: tuple[tuple[str, Level, str], ...] = (
     ("failed", "warning", "quorate explain"),
     ("unready", "warning", "quorate explain"),
@@ -351,7 +368,7 @@ _BOUND: tuple[tuple[str, Level, str], ...] = (
 
 
 def _how(seen: ClusterStates, resting: Sequence[str]) -> Sentence:
-    """The words for the way in which these nodes rest: standby, maintenance, or some of each."""
+    """Return the message that says whether these nodes are in standby, in maintenance, or some of each."""
     standby = [seen.ws.node_by_name[name].standby for name in resting]
     if all(standby):
         return say("cluster.in-standby")
@@ -363,6 +380,7 @@ def _names(found: Sequence[Bound]) -> tuple[str, ...]:
 
 
 def _rest(seen: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
+    """Yield the remaining points, or an overall statement if there are none at all. `before` has the points so far."""
     reply = seen.reply
     runs: Said = "" if before else say("cluster.all-run")
     here = seen.those("online")
@@ -415,8 +433,11 @@ def _rest(seen: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
 
 
 def _needs_arbiter(seen: ClusterStates, *, may_object: bool) -> bool:
-    """Whether the cluster needs an arbiter: without its vote, one more lost node costs the quorum. If it `may_object`, its silence is an
-    objection as soon as a node is lost, and takes all rights, whatever the votes and the policy are."""
+    """Return whether the cluster needs an arbiter, because without its vote one more node failure loses quorum.
+
+    If the arbiter `can_veto`, its silence counts as a veto as soon as a node is lost. That removes all the partition's
+    permissions, regardless of votes and policy.
+    """
     reply = seen.reply
     if not reply.quorate or _thin(reply):
         return False
@@ -428,7 +449,7 @@ def _needs_arbiter(seen: ClusterStates, *, may_object: bool) -> bool:
 
 
 def _silent(reply: StatusReply, dead: Sequence[LinkState]) -> Sentence:
-    """Who is not heard on which link, and which others are left."""
+    """Return the message that says which peers are not heard on which link, and which links remain."""
     peers, names = tuple(dict.fromkeys(link.peer for link in dead)), {link.link for link in dead}
     if len(names) > 1:
         return say("cluster.links-silent", count=len(dead), paths=tuple(f"{link.peer} ({link.link})" for link in dead))
@@ -438,7 +459,7 @@ def _silent(reply: StatusReply, dead: Sequence[LinkState]) -> Sentence:
 
 
 def _in_part(seen: ClusterStates) -> Iterator[Point]:
-    """Somebody has stopped a part of a group, and the rest of it runs."""
+    """Yield a point for each group in which the operator has stopped a member while the rest runs."""
     for rsc, _ in seen.services:
         stopped = (
             [part.id for part in rsc.children if is_disabled(part) and not part.running_on]
@@ -451,7 +472,7 @@ def _in_part(seen: ClusterStates) -> Iterator[Point]:
 
 
 def _failed_before(seen: ClusterStates, before: Sequence[Point], runs: Said) -> Iterator[Point]:
-    """What runs, and has failures that nobody has cleaned up."""
+    """Yield a point for the running services whose failures have not been cleaned up."""
     told = {name for point in before for name in point.services}
     places = {
         rsc.id: tuple(

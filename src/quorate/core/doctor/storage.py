@@ -1,6 +1,9 @@
-"""Findings about storage sets of two controllers: traps that end a takeover, or lose data in it.
+"""The doctor's findings about dual-controller storage: configuration mistakes that break a takeover or lose data in it.
 
-What is in files is looked at by the tools on every node, and comes as problems with the codes `FILES`; it means something only where
+A storage set is a RAID set with its volumes, and its "home" is its preferred controller node. A "claim" is the resource
+that takes over the disks of a dead controller. A volume's `front` is the resource that exports it.
+
+The tools check the system files on every node, and report problems with the codes in `FILE_CODES`. These matter only if
 there is a storage set.
 """
 
@@ -22,7 +25,7 @@ from quorate.model.values import is_true, score, whole
 from .facts import Facts, MachineProblem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration
 
-CLIENT_MS = 30_000  # after which a client's SCSI layer gives up a request, unless it was told otherwise
+CLIENT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
 PORT_MS_MAX = 5_000
 FILES = (
     "storage-lvm-filter",
@@ -31,7 +34,7 @@ FILES = (
     "storage-assembled-at-boot",
     "storage-reservations",
 )
-_OF_FRONTS = {"storage-udev-rules", "storage-reservations"}
+_OF_FRONTS = {"storage-udev-rules", "storage-reservations"}  # these matter only if volumes are exported
 CODES = (
     "storage-not-whole",
     "storage-no-home",
@@ -46,7 +49,7 @@ CODES = (
 
 
 def relevant(facts: Facts) -> Facts:
-    """The facts without those problems of files that mean nothing in this cluster."""
+    """Return the facts without the file problems that do not matter in this cluster."""
     sets = storage_of(facts.cib.root).sets if facts.cib is not None else ()
     idle = set(FILES) if not sets else set() if any(each.volumes for each in sets) else _OF_FRONTS
 
@@ -203,7 +206,9 @@ def _front(cib: Cib, volume: Volume) -> Iterator[Finding]:
 
 
 def _port(cib: Cib, port: Port) -> Iterator[Finding]:
-    """The stock agent looks several times before it believes that a port is down. `NetworkPort` waits on purpose."""
+    """Yield a finding if the stock agent retries too long before it reports a port as down. `NetworkPort` waits
+    deliberately and is not checked.
+    """
     element = cib.find_id(port.monitor)
     if element is None or element.get("type") != ETHMONITOR:
         return
@@ -211,7 +216,7 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
     times, pause = given.get("repeat_count", ""), given.get("repeat_interval", "")
     patience_ms = (
         ((whole(times) if times.isdecimal() else 5) - 1) * (whole(pause) if pause.isdecimal() else 10) * 1000
-    )  # its defaults
+    )  # 5 and 10 are the agent's defaults
     if patience_ms > PORT_MS_MAX:
         yield Finding(
             code="storage-port-slow",
@@ -226,7 +231,8 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
         )
 
 
-# Finding about files that a storage set serves by NFS: nothing lets go what the server keeps for its clients, so the set cannot leave.
+# The finding for a storage set that serves files by NFS without an NfsClients resource. Nothing releases the state that
+# the server holds for its clients, so the set cannot move.
 
 NFS_CLIENTS = "storage-nfs-clients"
 _EXPORT, _MOUNT, _CLIENTS = NFS_EXPORT, MOUNT, NFS_KEEPER

@@ -1,5 +1,7 @@
-"""Findings about times that do not add up, and time-outs that do not fit the agents. What is wrong with times within quorate.toml alone is
-`model/settings`.
+"""The doctor's findings about inconsistent timing settings, and about operation timeouts that do not fit the agents.
+
+`model/settings` checks the times that depend on quorate.toml alone. An arbiter is an external tie-breaker, whose vote
+is granted as a lease.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ from .facts import Facts, Stance
 from .findings import CONFIGURATION, Finding, Severity, as_told
 from .services import all_primitives, kind_of
 
-LEASE_MS_MAX = 30_000  # what a takeover may wait for a lease without a word about it
+LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causing a finding
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -59,7 +61,7 @@ def _leases(settings: Settings) -> Iterator[Finding]:
             what = say("doctor.lease-long", arbiter=arbiter.name, lease_ms=lease_ms)
         else:
             continue
-        is_for_token = arbiter.lease_ms <= wanted  # a shorter one in the file would change nothing
+        is_for_token = arbiter.lease_ms <= wanted  # a shorter lease in the file would change nothing
         yield Finding(
             code="lease-long",
             severity=severity,
@@ -71,7 +73,9 @@ def _leases(settings: Settings) -> Iterator[Finding]:
 
 
 def _disks(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    """Quorum disk, its watchdog and fencing over it."""
+    """Yield the timing problems of a quorum disk, its watchdog, and fencing through it (`letter_ms` is the wait for the
+    poison pill).
+    """
     for arbiter in facts.settings.arbiters:
         if arbiter.kind != "disk":
             continue
@@ -99,45 +103,42 @@ def _number(device: Device, name: str) -> int:
     return whole(text) if text.isdecimal() else 0
 
 
-# Findings about time-outs that do not fit what the agents of this cluster really need.
-#
-# Decided here, for each action with a time-out:
-# - Too short: the longest run that ended well took more than half of it, and a busy disk doubles such a time easily. Or none has ever ended
-#   in time.
-# - Absurdly long: a hundred times the longest run, and so long that people would notice the outage: when the agent hangs, the cluster waits
-#   for all of it. A start and a promotion may have to repair a database, so they may take two hours.
-# A monitor that was cut off although others took a moment has hung: its time-out is not too short.
+# Findings about timeouts that do not fit what the agents of this cluster really need. A timeout is too short if the
+# longest successful run took more than half of it, because a busy disk easily doubles that time, or if no run has ever
+# finished in time. It is far too long if it is a hundred times the longest run and long enough for users to notice the
+# outage, because the cluster waits that long when the agent hangs. A start or promotion may have to repair a database,
+# so it may take two hours. A monitor that timed out while its other runs were quick has hung, so its timeout is not too
+# short.
 
 SHORT, LONG = "timeout-short", "timeout-long"
 CODES = (SHORT, LONG)
 ONCE = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
-MARGIN = 2  # times the longest run, at least
-ADVISED = 3  # times the longest run
+MARGIN = 2  # a timeout must be at least this multiple of the longest run
+ADVISED = 3  # the advised timeout, as a multiple of the longest run
 ABSURD = 100
-RUNS_MIN = 5  # before "long" is said: one run shows little
+RUNS_MIN = 5  # runs needed before a timeout is called too long; one run shows little
 _LONG_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
 _LONG_MS_OTHERS = 2 * 3600_000
 _STEPS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
-ROOM_S = 60  # of a shortened one, at least
+ROOM_S = 60  # the lowest value to which a timeout is advised to be shortened
 NAMED_MAX = 6
 
 
 class Misfit(msgspec.Struct, frozen=True, kw_only=True):
-    """A time-out that does not fit what its operation really needs. `interval` is as written, or "" where the action is done once.
-    `advised_s` is what would fit. `holder` is the element in which the time-out stands, which is the resource or its template."""
+    """A timeout that does not fit what its operation really needs."""
 
     resource: str
-    holder: str
+    holder: str  # id of the resource or template that defines the timeout
     operation: str
-    interval: str
-    may_ms: int
-    took: Took
+    interval: str  # as written; "" for a non-recurring action
+    may_ms: int  # the configured timeout
+    took: Took  # the measured durations
     is_short: bool
-    advised_s: int
+    advised_s: int  # a timeout that would fit
 
     @property
     def place(self) -> str:
-        """The operation's name as the shell's `set` takes it."""
+        """The operation's name in the form that the shell's `set` command takes."""
         return ".".join(filter(None, (self.holder, self.operation, self.interval)))
 
     @property
@@ -146,8 +147,10 @@ class Misfit(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def misfits(cib: Cib, found: Durations) -> list[Misfit]:
-    """The time-outs that do not fit, in the order of the configuration. Resources of one template share its time-outs: the one that needs
-    most counts."""
+    """Return the timeouts that do not fit, in the order of the configuration.
+
+    Resources of one template share its timeouts, and the one that needs the longest decides.
+    """
     measured = list(_measured(cib, found))
     sharing: dict[str, list[Misfit]] = {}
     for each in measured:
@@ -161,10 +164,10 @@ def misfits(cib: Cib, found: Durations) -> list[Misfit]:
 
 
 def _measured(cib: Cib, found: Durations) -> Iterator[Misfit]:
-    """All actions that were measured; `advised_s` 0: the time-out fits."""
+    """Yield an entry for every action that was measured. `advised_s` is 0 if the timeout fits."""
     for primitive in all_primitives(cib) if found else ():
         if kind_of(cib, primitive)[0] == "stonith":
-            continue  # fence devices have options of their own
+            continue  # fence devices have their own options
         for holder, operation, interval, may_ms in _actions(cib, primitive):
             resource = primitive.get("id", "")
             took = found.get(key(resource, operation, (parse_interval_ms(interval, 0) or 0) if interval else 0))
@@ -204,7 +207,7 @@ def _finding(found: list[Misfit], code: str, severity: Severity) -> Finding:
 
 
 def _said(found: list[Misfit]) -> Sentence:
-    """All of them, and of the worst the times."""
+    """Return a message that names all the mismatches and gives the times of the worst."""
     names = tuple(f"{each.operation} of {each.resource}" for each in found)
     worst = max(found, key=lambda each: each.took.longest_ms / each.may_ms if each.is_short else each.may_ms)
     operation, resource, may_ms, took_ms = worst.operation, worst.resource, worst.may_ms, worst.took.longest_ms
@@ -220,7 +223,7 @@ def _said(found: list[Misfit]) -> Sentence:
 
 
 def _advised(operation: str, may_ms: int, took: Took) -> int:
-    """Seconds; 0: the time-out fits."""
+    """Return the advised timeout in seconds, or 0 if the configured one fits."""
     if took.longest_ms * MARGIN > may_ms:
         return _step(took.longest_ms * ADVISED)
     if not took.runs and took.cut_off and took.cut_off_ms >= may_ms:
@@ -232,18 +235,20 @@ def _advised(operation: str, may_ms: int, took: Took) -> int:
 
 
 def _step(ms: int) -> int:
-    """The time in seconds, rounded up to a value such as people write for time-outs."""
+    """Return the time in seconds, rounded up to a customary timeout value."""
     return next((seconds for seconds in _STEPS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
 
 
 def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]]:
-    """The element that holds it, operation, interval as written, and its time-out."""
+    """Yield (id of the defining element, operation, interval as written, timeout in ms) for each action of the
+    primitive.
+    """
     usual = default_timeout_ms(cib)
     given = [each for each in operations_of(cib, primitive) if each.get("name")]
     for name in ONCE:
         own = next((each for each in given if each.get("name") == name), None)
         yield _holder(own, primitive), name, "", timeout_of(own, usual)
-    seen: set[int] = set()  # the primitive's own comes first and replaces that of its template
+    seen: set[int] = set()  # the primitive's own operation comes first and overrides its template's
     for each in given:
         interval = each.get("interval") or ""
         every_ms = (parse_interval_ms(interval, 0) or 0) if each.get("name") == "monitor" else 0
@@ -253,13 +258,15 @@ def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]
 
 
 def _holder(operation: Element | None, primitive: Element) -> str:
-    """The id of the primitive or template in which it stands. One that stands nowhere is made in the primitive."""
+    """Return the id of the primitive or template that defines the operation. An undefined operation would be added to
+    the primitive.
+    """
     place = primitive if operation is None else next(operation.iterancestors("primitive", "template"), primitive)
     return place.get("id", "")
 
 
 def default_timeout_ms(cib: Cib) -> int:
-    """The time-out of actions that have none of their own."""
+    """Return the timeout of actions that do not define their own."""
     defaults = cib.section("op_defaults")
     sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
     return parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT

@@ -1,4 +1,7 @@
-"""Runs what the log asks of this node: one action at a time for each resource, monitors, results to the log."""
+"""The local executor, which runs the resource actions that the cluster log assigns to this node.
+
+It runs one action at a time for each resource, repeats recurring monitors, and writes the results back to the log.
+"""
 
 from __future__ import annotations
 

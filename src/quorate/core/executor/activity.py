@@ -1,7 +1,11 @@
-"""What may be running on this node, and what it has the right to start.
+"""Tracks which resources may be running on this node, and which ones the node is permitted to start.
 
-What is known to be active, and what nobody can tell, is kept for the stop of everything, for the right to restart in place, and for the
-next manager of this boot.
+The executor records the resources that are known to be active and those whose state is uncertain. It needs this record
+to stop all resources, to decide whether a resource may be restarted in place, and to hand over to the next manager
+process in the same boot.
+
+Two permissions of the partition matter here (`core/quorum`). `take_over` lets it start any resource. `keep` only lets
+it continue to run the resources that it already has.
 """
 
 from __future__ import annotations
@@ -20,18 +24,19 @@ from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 from . import results
 from .queue import Name
 
-# Whether this node may begin an action now: asked again at the moment of execution.
-# What ends or watches is always allowed. What brings a resource to life here needs the right to take over; or the right
-# to keep, when the resource has been here since this node last had the right to take over, so that nobody else can have
-# it (a restart in place under no-quorum-policy=freeze, or while a lost node is still to be fenced). A fence device is
-# needed to get that far, so it asks for less. So does a resource whose `requires` says so (`model/cib/start_rights`).
+# Permission to begin an action is checked again at the moment of execution. Actions that stop or monitor a resource are
+# always allowed. An action that starts or promotes one needs the `take_over` permission. The `keep` permission is
+# enough if the resource has been here since this node last had `take_over`, because no other node can be running it (a
+# restart in place under no-quorum-policy=freeze, or while a lost node is still to be fenced). A fence device is needed
+# to obtain `take_over` in the first place, so it requires less. So does a resource whose `requires` attribute says so
+# (`model/cib/start_rights`).
 
 STARTING = frozenset({"start", "migrate_from"})
 GRANTING = STARTING | {"promote"}
 
 
 class Holdings:
-    """What this node has had, without a break, since it last had the right to take over."""
+    """The resources that this node has held without interruption since it last had the `take_over` permission."""
 
     def __init__(self) -> None:
         self.situation: Situation | None = None
@@ -39,8 +44,10 @@ class Holdings:
         self._promoted: dict[tuple[str, str], None] = {}
 
     def situation_changed(self, situation: Situation, active: dict[tuple[str, str], bool]) -> None:
-        """Take in a new situation; while this node may take over, note what it holds. `active` has what is active here, and whether it is
-        promoted."""
+        """Store the new situation and, while this node has `take_over`, record which resources it holds.
+
+        `active` maps each resource that is active here to whether it is promoted.
+        """
         self.situation = situation
         if self._may_take_over():
             self._held = dict.fromkeys(active)
@@ -52,13 +59,17 @@ class Holdings:
             self._promoted[name] = None
 
     def ended(self, name: tuple[str, str], *, demoted_only: bool = False, moved: bool = False) -> None:
+        """Record that a resource was stopped, demoted (`demoted_only`) or migrated away (`moved`).
+
+        Without `take_over`, a stopped or demoted resource still counts as held, so that it can be restarted in place.
+        """
         if moved or self._may_take_over():
             self._promoted.pop(name, None)
             if not demoted_only:
                 self._held.pop(name, None)
 
     def refusal(self, request: ActionRequest, name: tuple[str, str]) -> str:
-        """Why this may not begin now; empty when it may."""
+        """Return the reason why the action may not begin now, or "" if it may."""
         operation, requires = request.operation, request.meta.get(start_rights.START_REQUIRES)
         if operation not in GRANTING or self._may_take_over():
             return ""
@@ -82,15 +93,16 @@ class Holdings:
         return self.situation is not None and self.situation.rights.take_over
 
 
-# Chooses the agent and the parameters with which a resource is ended: those with which it was started, because the configuration may have
-# changed since, or not know it any more.
+# A resource is stopped with the agent and the parameters that it was started with, because it may have been changed in
+# the configuration, or removed from it, since then.
 
 
 ENDING = frozenset({"stop", "demote", "migrate_to"})
-MAKING = GRANTING | {"reload", "reload-agent"}  # after these a resource runs with the request's parameters
-TELLING = MAKING | {"monitor"}  # what is asked with the parameters of the configuration
+MAKING = GRANTING | {"reload", "reload-agent"}  # after these, the resource runs with the request's parameters
+TELLING = MAKING | {"monitor"}  # requested with the configured parameters
 _ALWAYS_THERE = frozenset({"crm_feature_set"})
-# what an agent is told of the resource, whatever the operation: some do nothing at all, and say so with 0, without it
+# Meta attributes that describe the resource and are passed for every operation. Without them, some agents do nothing
+# and still return 0.
 _OF_RESOURCE = frozenset(
     {
         "on_node",
@@ -112,12 +124,17 @@ _OF_RESOURCE = frozenset(
 
 
 def as_it_runs(request: ActionRequest, began: ActionRequest | None, seen: ActionRequest | None) -> ActionRequest:
-    """What ends a resource goes to the agent that has it here, with the parameters that it runs with. `began`: what is known to be
-    active here; `seen`: the last that was asked of this resource here. None: nothing is known.
+    """Return `request`, changed to use the agent and the parameters that the resource is actually running with.
 
-    It is looked for as what it was started, too: with a new address in the parameters an agent would not see the old one, and the digest
-    of the result tells the scheduler that a change has not reached it yet. A resource that is no longer configured is stopped, and looked
-    for, with what it was looked for with: without parameters an agent can neither stop it nor say that there is nothing to stop."""
+    `active_request` is the request by which the resource is known to be active here. `last_request` is the most recent
+    request for it on this node. Either is None if unknown. Only stops, demotes and probes are changed.
+
+    A probe uses the parameters of the start because an agent that is given a new address would not see the old one. The
+    digest of the result then tells the scheduler that a configuration change has not reached the resource yet.
+
+    A resource that is no longer configured is stopped and probed with the parameters of its last request. Without
+    parameters, an agent can neither stop it nor report that there is nothing to stop.
+    """
     is_bare = not request.parameters.keys() - _ALWAYS_THERE
     if request.operation == "monitor" and not request.interval_ms:
         known = [each for each in (began, seen) if each is not None and _agent(each) == _agent(request)]
@@ -145,7 +162,10 @@ def _agent(request: ActionRequest) -> tuple[str, str | None, str]:
 
 
 def stop_request(last: ActionRequest, number: int, timeout_ms: int) -> ActionRequest:
-    """The stop of what `last` brought to life or found: asked for by no transition, as the -1 in its key says."""
+    """Return a request to stop the resource that `last` started or found active.
+
+    The transition number in its key is -1, because no transition asked for it.
+    """
     return ActionRequest(
         key=f"{number}:-1:0:{last.executor}",
         node=last.node,
@@ -164,7 +184,7 @@ def stop_request(last: ActionRequest, number: int, timeout_ms: int) -> ActionReq
 
 
 def probe_request(monitor: ActionRequest, number: int) -> ActionRequest:
-    """Return a probe, asked for by no transition, of the service that `monitor` has watched."""
+    """Return a probe of the service that `monitor` watched. The probe belongs to no transition."""
     request = stop_request(monitor, number, monitor.timeout_ms)
     key = f"{number}:-1:{results.OCF_NOT_RUNNING}:{monitor.executor}"
     return msgspec.structs.replace(request, key=key, operation="monitor", target_rc=results.OCF_NOT_RUNNING)
@@ -178,8 +198,12 @@ SEEN_MAX = 8192
 
 
 class Activity:
-    """Keeps track of the resources that may be running on this node. `active` has the request that brought each to life, in the order in
-    which they came to life. `changes` grows with whatever may have changed what is `possible`."""
+    """Tracks the resources that may be running on this node.
+
+    `active` maps each active resource to the request that activated it, in order of activation.
+
+    `changes` is incremented whenever the result of `possibly_active` may have changed.
+    """
 
     def __init__(self) -> None:
         self.active: dict[Name, ActionRequest] = {}
@@ -187,25 +211,31 @@ class Activity:
         self._promoted: dict[Name, None] = {}
         self._doubtful: dict[
             Name, ActionRequest
-        ] = {}  # may be active here: the former manager ran it, or no answer was clear
-        self._cleared: dict[Name, ActionRequest] = {}  # what brought to life those whose history was cleared since
+        ] = {}  # may be active here: the previous manager ran them, or no result was conclusive
+        # the activating requests of resources whose history was cleared
+        self._cleared: dict[Name, ActionRequest] = {}
         self._last_seen: OrderedDict[Name, ActionRequest] = (
             OrderedDict()
-        )  # with what each resource was looked for or begun here
+        )  # the request with which each resource was last monitored, started or reloaded here
         self._holdings = Holdings()
 
     def possible(self, starting: Mapping[Name, ActionRequest]) -> dict[Name, ActionRequest]:
-        """All that is not known to be stopped: what nobody could tell, what is active, what is being started."""
+        """Return all resources that are not known to be stopped: the uncertain, the active and the `starting` ones."""
         return {**self._doubtful, **self.active, **starting}
 
     def recall(self, activities: Sequence[ActionRequest]) -> None:
-        """What the former manager of this boot was running. It lives on: it is stopped with the rest, until a probe or another action has
-        said what has become of it."""
+        """Record the resources that the previous manager process in this boot was running.
+
+        They outlive that process, so they are stopped along with the others unless a probe or another action has
+        established their state.
+        """
         self._doubtful = {(request.node, request.resource): request for request in activities}
 
     def resume(self, active: Mapping[str, bool], node: str) -> list[ActionRequest]:
-        """Count as active again what runs on by the history of `node`, which is this one. `active` names these resources, and says whether
-        each is promoted. Returns the requests that brought them to life."""
+        """Mark resources as active again if the history of this node (`node`) shows that they are still running.
+
+        `active` maps the names of these resources to whether each is promoted. Return the requests that activated them.
+        """
         found = [(name, request) for name, request in self._doubtful.items() if name[0] == node and name[1] in active]
         for name, request in found:
             self._came_to_life(name, request, promoted=active[name[1]])
@@ -215,11 +245,11 @@ class Activity:
         self._holdings.situation_changed(situation, {name: name in self._promoted for name in self.active})
 
     def refusal(self, request: ActionRequest, name: Name) -> str:
-        """Why this node has no right to do it; "" when it has."""
+        """Return the reason why this node may not run the action, or "" if it may."""
         return self._holdings.refusal(request, name)
 
     def begins(self, request: ActionRequest, name: Name) -> ActionRequest:
-        """The request as it is carried out: what ends something ends it as it runs."""
+        """Record that an action begins, and return the request to execute (see `with_running_parameters`)."""
         if request.operation == "monitor" and not request.interval_ms:
             self._recall_cleared(request, name)
         request = as_it_runs(request, self.active.get(name) or self._doubtful.get(name), self._last_seen.get(name))
@@ -233,7 +263,11 @@ class Activity:
         return request
 
     def history_cleared(self, cleared: HistoryCleared) -> None:
-        """Note that a history was cleared. The next probe says with what the resource runs: somebody may have changed it by hand."""
+        """Forget the start parameters of resources whose history was cleared.
+
+        An administrator may have changed such a resource by hand, so the next probe determines which parameters it runs
+        with.
+        """
         for known in (self.active, self._doubtful):
             for (node, resource), request in known.items():
                 if cleared.node in (None, node) and cleared.concerns(resource):
@@ -242,7 +276,10 @@ class Activity:
                     known[node, resource] = msgspec.structs.replace(request, operation="monitor")
 
     def _recall_cleared(self, probe: ActionRequest, name: Name) -> None:
-        """But not if the configuration has changed since: then it runs as it was started, and the probe asks with the new parameters."""
+        """Undo `on_history_cleared` for a resource if the configuration has changed since its history was cleared.
+
+        In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
+        """
         began = self._cleared.pop(name, None)
         if began is not None and probe.meta.get(AS_STARTED) == "true":
             for known in (self.active, self._doubtful):
@@ -250,17 +287,18 @@ class Activity:
                     known[name] = began
 
     def note(self, name: Name, request: ActionRequest, ended: results.Outcome) -> None:
+        """Update the recorded state of a resource from the outcome of an action."""
         rc, status, _ = ended
         operation, good = request.operation, status == 0 and rc == 0
         if rc == RC_REFUSED:
-            return  # nothing was done
+            return  # the action was not executed
         self.changes += 1
         if operation == "monitor":
             if status == 0 and rc in results.ACTIVE_CODES:
                 self._came_to_life(name, request, promoted=rc in (8, 191))
             elif status == 0 and rc == results.OCF_NOT_RUNNING:
                 self._is_gone(name)
-            elif rc == results.OCF_ERROR:  # also of one that did not answer in time
+            elif rc == results.OCF_ERROR:  # this includes a monitor that timed out
                 self._doubt(name, request)
         elif operation in ("stop", "migrate_to"):
             if good:
@@ -278,7 +316,7 @@ class Activity:
         elif operation in GRANTING:
             if good:
                 self._came_to_life(name, request, promoted=operation == "promote")
-            else:  # what it left behind is unknown
+            else:  # a failed action may have left the resource partly active
                 self.active.setdefault(name, request)
 
     def _is_gone(self, name: Name) -> None:
@@ -286,7 +324,9 @@ class Activity:
             known.pop(name, None)
 
     def _doubt(self, name: Name, request: ActionRequest) -> None:
-        """Nobody knows whether it runs here: reason enough to stop it, none to say that this node has it."""
+        """Record that the resource may be running here. That is a reason to stop it, but this node does not count as
+        holding it.
+        """
         if name not in self.active:
             self._doubtful.setdefault(name, request)
 
@@ -295,7 +335,7 @@ class Activity:
         self._doubtful.pop(name, None)
         keeps = (
             former is not None and former.operation in MAKING
-        )  # it knows with what it was started, as a probe does not
+        )  # unlike a probe, such a request has the parameters that the resource runs with
         if former is None or not keeps or request.operation == "start":
             self.active[name] = request
         else:

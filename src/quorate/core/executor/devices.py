@@ -1,7 +1,8 @@
-"""Fence devices as resources: to start one is to register it and let its agent check the device.
+"""Fence devices as resources. Starting one registers it and has its agent check the device.
 
-The state is in memory only: a restarted manager has registered nothing, and its probe says so. After a planned replacement of the manager
-the next one registers what the former one had.
+Registrations are kept only in memory, so after a restart of the manager a probe finds the devices stopped. After a
+planned replacement of the manager, the new process registers the devices that the previous one had.
+
 Source: Pacemaker Explained, "Fencing": start, stop and monitor of stonith resources.
 """
 
@@ -18,6 +19,8 @@ _NOT_PASSED = frozenset({"crm_feature_set", "action", "provides", "priority"})
 
 
 class RegisteredDevices:
+    """The fence devices that are started on this node."""
+
     def __init__(self) -> None:
         self._registered: dict[Name, ActionRequest] = {}
 
@@ -36,7 +39,9 @@ def monitor_timeout_ms(request: ActionRequest) -> int:
 
 
 def monitor_effect(request: ActionRequest, run: str) -> fx.RunFenceAgent:
-    """The agent's own check of the device; `pcmk_monitor_action` and `pcmk_monitor_timeout` have their say."""
+    """Return the effect that has the fence agent check the device, honouring `pcmk_monitor_action` and
+    `pcmk_monitor_timeout`.
+    """
     parameters = request.parameters
     action = parameters.get("pcmk_monitor_action") or "monitor"
     passed = {

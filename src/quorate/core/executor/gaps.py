@@ -1,13 +1,16 @@
-"""Keeps an event from ending worse than polling would have.
+"""Ensures that reacting to a service event never has a worse result than polling would have had.
 
-An event meets every gap in a service, also one that an administrator or a package intends, where a poll seldom does. So from an event
-until the next regular monitor, the node
+An event is a notification from the kernel or systemd that a service may have stopped. It triggers an early run of the
+monitor. A gap is a period in which the service is down. Events detect every gap, including an intentional one, such as
+a restart by an administrator or a package upgrade, which polling would usually miss. Therefore, from an event until the
+next regular monitor, the node:
 
-- holds a bad answer back, unless the service has crashed or would only be restarted in place,
+- holds back a failed monitor result, unless the service has crashed or would only be restarted in place,
 - probes the service before the recovery stops it, because it may have come back since it failed,
-- tries a stop or a start of the recovery again if it fails,
-- lets a start that still fails ban this node only, and has that ban cleared later,
-- probes the service for a while after it was stopped here, because whoever began the gap may end it yet.
+- retries a stop or a start of the recovery if it fails,
+- limits the ban from a start that still fails to this node, and has that ban cleared later,
+- probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
+  it again.
 
 The reasons are in docs/decisions/0301.
 """
@@ -30,61 +33,66 @@ from . import results
 from .activity import STARTING
 from .queue import Recurring
 
-GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is taken for intended
-RESTART_NS = 60 * SECOND  # the same for a process that may have been stopped: its gap includes its whole start
-RETRY_NS = SECOND  # between two tries of a stop or a start
-RECOVERY_NS = 3 * SECOND  # what the recovery after a regular monitor may take to get to its start
+GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
+# the same for a process that may have been stopped; its gap includes its start-up time
+RESTART_NS = 60 * SECOND
+RETRY_NS = SECOND  # between two attempts of a stop or a start
+RECOVERY_NS = 3 * SECOND  # the time that recovery after a regular monitor may need to reach its start action
 LAST_PROBE_MS = 3_000  # the longest that a probe may delay the stop
-BAN_NS = 60 * SECOND  # until a failed start is forgotten
+BAN_NS = 60 * SECOND  # how long until a failed start is cleared
 PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16  # ten minutes
 GAPS_MAX = 4096
 PROBE_TIMER = "executor-probe:"
 BAN_TIMER = "executor-ban:"
 
 _OCF_NOT_CONFIGURED = 6
-_SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})  # any other code may ban a node, or all
+# any other code may ban the resource from one node or from all
+_SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})
 
 
 class Gap(msgspec.Struct, kw_only=True):
-    """The time from an event until the service is seen to run again. Times are in ns.
+    """The period from an event until the service is seen running again. Times are in ns."""
 
-    `monitor` is None for a service that had no event itself, and is only stopped and started with one that had. `due` is the time of the
-    regular monitor, from which on polling would have done the same. Until `intended_until` the gap may be intended. `is_overdue`: the
-    failure counts only because the gap was longer, and the service has not been stopped since. `has_come_back`: a probe has found it, and
-    the log does not know yet. `probes` counts those since the last stop."""
-
+    # None if the service had no event itself and is only restarted along with one that had
     monitor: ActionRequest | None
     began: int
-    due: int
-    intended_until: int
+    due: int  # when the regular monitor is due; from then on, polling would have acted in the same way
+    intended_until: int  # until this time, the gap may be intentional
     last_event: int = 0
     cause: Literal["unknown", "crash", "stop"] = "unknown"
-    is_held: bool = False
+    is_held: bool = False  # a failed monitor result is being held back from the log
+    # the failure counts only because the gap outlasted `intended_until`; no stop has followed yet
     is_overdue: bool = False
-    has_come_back: bool = False
+    has_come_back: bool = False  # a probe found the service running, and the log does not show that yet
     has_failed_start: bool = False
+    # the number of probes since the last stop; None if the service is not being probed
     probes: int | None = None
 
 
 class Gaps:
-    """The gaps of one node's services, by resource. `can_clear`: the node may write into the log itself, which a remote node may not."""
+    """The gaps of one node's services, by resource.
+
+    `can_clear` is true if the node may clear resource history by writing to the log itself. A remote node may not.
+    """
 
     def __init__(self, node: str, effects: fx.Effects, *, can_clear: bool) -> None:
         self._node = node
         self._effects = effects
         self._can_clear = can_clear
         self._gaps: dict[str, Gap] = {}
-        self._bans: dict[str, None] = {}  # the resources whose failed start is still to be forgotten
+        self._bans: dict[str, None] = {}  # the resources whose failed start is still to be cleared
         self._last_failure: Gap | None = None
         self._recovery_until = 0
 
     def describe_held(self) -> list[tuple[str, Sentence]]:
-        """Return the services that are known to be down while the cluster has not been told."""
+        """Return the services that are known to be down but not yet reported to the cluster, each with a localized
+        message.
+        """
         held = [resource for resource, gap in self._gaps.items() if gap.is_held]
         return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held]
 
     def open(self, event: ev.ServiceNews, monitor: Recurring, now: int) -> None:
-        """Note an event. Further events do not prolong a gap, and the first known cause stays."""
+        """Record an event. Further events do not prolong a gap, and the first known cause is kept."""
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
         if gap is None or gap.monitor is None or (now >= gap.due and not gap.is_held):
@@ -97,14 +105,19 @@ class Gaps:
             gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
 
     def may_ask(self, monitor: ActionRequest, recovery: Recovery) -> bool:
-        """Return whether the agent may be asked early. Agents of promoted services drop their promotion score when they find the service
-        down, so there the question alone begins a failover."""
+        """Return whether the monitor may run early.
+
+        Agents of promoted services delete their promotion score when they find the service down, so for them the
+        monitor run alone starts a failover.
+        """
         return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
 
     def holds(
         self, monitor: ActionRequest, outcome: results.Outcome, recovery: Recovery, is_recovering: bool, now: int
     ) -> bool:
-        """Return whether the bad answer of an early monitor is kept out of the log for now."""
+        """Decide whether the failed result of an early monitor is held back from the log for now, and return the
+        decision.
+        """
         gap = self._gaps.get(monitor.resource)
         if gap is None:
             return False
@@ -128,13 +141,16 @@ class Gaps:
         return gap.began
 
     def end_hold(self, resource: str) -> None:
-        """Note that the monitor was cancelled, so that no answer is awaited."""
+        """Stop holding back a result, because the monitor was cancelled and no further result is expected."""
         if (gap := self._gaps.get(resource)) is not None:
             gap.is_held = False
 
     def refutes_failure(self, resource: str, now: int) -> bool:
-        """Note a good answer, and return whether it shows that a long gap has ended by itself. Such an answer stays out of the log: the
-        history is cleared, and the answer would then stand for a monitor that no longer runs."""
+        """Record a successful monitor result, and return whether it shows that an overdue gap has ended by itself.
+
+        Such a result is not logged. The history is cleared instead, and the result would then represent a monitor that
+        no longer runs.
+        """
         gap = self._gaps.get(resource)
         if gap is None or not (gap.is_overdue and self._can_clear):
             return False
@@ -142,7 +158,10 @@ class Gaps:
         return True
 
     def note_answer(self, monitor: ActionRequest, has_failed: bool, begun_at: int, now: int) -> None:
-        """Note an answer of a recurring monitor that counts. A good one ends the gap, unless the agent may have looked before the event."""
+        """Record a result of a recurring monitor that was not held back.
+
+        A success closes the gap, unless the agent may have checked the service before the event.
+        """
         gap = self._gaps.get(monitor.resource)
         if gap is None:
             return
@@ -159,8 +178,11 @@ class Gaps:
             self._close(monitor.resource)
 
     def note_request(self, request: ActionRequest, now: int) -> None:
-        """Note that the cluster asks for a single action. A service that is stopped right after an event of another one may depend on
-        it, and then meets the same gap."""
+        """Record that the cluster has requested a non-recurring action.
+
+        A service that is stopped right after another service's event may depend on that service, so it is given the
+        same gap.
+        """
         resource, failure = request.resource, self._last_failure
         if (
             request.operation == "stop"
@@ -180,8 +202,10 @@ class Gaps:
             self._end_probes(resource, gap)
 
     def take_last_probe(self, request: ActionRequest) -> ActionRequest | None:
-        """Return the monitor with which to probe the service before this action. The stop would remove the evidence that the gap has
-        ended, and the failure would count for good."""
+        """Return the monitor with which to probe the service before this action, or None if no probe is needed.
+
+        The stop would destroy the evidence that the gap has ended, and the failure would count permanently.
+        """
         gap = self._gaps.get(request.resource)
         if (
             gap is None
@@ -193,8 +217,11 @@ class Gaps:
         return msgspec.structs.replace(gap.monitor, timeout_ms=min(gap.monitor.timeout_ms, LAST_PROBE_MS))
 
     def retries(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
-        """Return whether a failed action is run again before the cluster hears of it. After a crash, a failed start is a reason to fail
-        over at once. A failed stop costs the node, and is worth a longer wait."""
+        """Return whether to run a failed action again before reporting it to the cluster.
+
+        After a crash, a failed start is a reason to fail over at once. A failed stop gets the node fenced, so it is
+        worth a longer wait.
+        """
         gap = self._gaps.get(request.resource)
         if gap is None or outcome[1] == TIMEOUT or now >= gap.due + RECOVERY_NS:
             return False
@@ -206,7 +233,7 @@ class Gaps:
     def note_result(
         self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int
     ) -> results.Outcome:
-        """Note the final result of a single action, and return what the log is to have of it."""
+        """Record the final result of a non-recurring action, and return the outcome to write to the log."""
         resource = request.resource
         gap = self._gaps.get(resource)
         if gap is None:
@@ -220,8 +247,12 @@ class Gaps:
         return outcome
 
     def _limit_ban(self, start: ActionRequest, gap: Gap, outcome: results.Outcome, now: int) -> results.Outcome:
-        """Until the service has started here again, "not configured" is taken to be about this node. The ban is lifted only once, or a
-        service would try a broken node for ever. That one try must not come sooner than polling's."""
+        """Limit the ban that a failed start causes, and return the outcome to write to the log.
+
+        Until the service has started here again, "not configured" is treated as an error of this node only. The ban is
+        lifted only once; otherwise the service would retry a broken node forever. That one retry must not come sooner
+        than it would with polling.
+        """
         resource = start.resource
         if not gap.has_failed_start and self._can_clear and restarts_on_failure(start):
             self._bans[resource] = None
@@ -231,7 +262,7 @@ class Gaps:
         return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
 
     def lift_ban(self, resource: str, now: int) -> None:
-        """Have the failed start forgotten. This is repeated until the log has it."""
+        """Ask the log to clear the failed start. A timer repeats the request until the log has applied it."""
         self._effects.report("notice", "failed-start-forgotten", resource=resource)
         self._effects.log(
             HistoryCleared(
@@ -246,8 +277,11 @@ class Gaps:
         return gap.monitor if gap is not None and gap.probes is not None else None
 
     def note_probe(self, resource: str, is_active: bool, now: int) -> None:
-        """Note what a probe of this node's own has found. If the service is back, the failure was a gap: it is forgotten with the rest
-        of the history, so the cluster probes the service itself and recovers it as one that runs twice."""
+        """Record the result of a probe that this node ran on its own initiative.
+
+        If the service is back, the failure was only a gap, and it is cleared with the rest of the history. The cluster
+        then probes the service itself and recovers it as a resource that is active on more than one node.
+        """
         gap = self._gaps.get(resource)
         if gap is None:
             return
@@ -264,7 +298,9 @@ class Gaps:
             gap.probes = None
 
     def note_cleared(self, cleared: HistoryCleared) -> None:
-        """Note that the log has forgotten failures or histories, at this node's request or another's."""
+        """Cancel the bans and probes that are obsolete now that failures or history were cleared, at the request of any
+        node.
+        """
         if cleared.node not in (None, self._node):
             return
         if cleared.failcounts and cleared.operation in (None, "start"):

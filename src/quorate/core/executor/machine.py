@@ -1,9 +1,15 @@
-"""The executor of one node: what the log has committed is run here, and what came of it goes back into the log.
+"""The executor of one node: a state machine that runs the actions committed to the cluster log and writes their results
+back to it.
 
-Decided here: when each action begins (one at a time for each resource, different ones side by side), whether
-this node still has the right to it, when a monitor comes back and whether its result is news, and that each result is
-in the log exactly once. What may be running here is kept in `activity`; results that wait for metadata are in `results`.
-Not decided here: which actions there are (scheduler, controller), how an agent is run (host), what runs on remote nodes (`core/remotes`).
+The executor decides when each action begins (one at a time for each resource, different resources in parallel), whether
+this node is still permitted to run it, when a monitor runs next, and whether its result has changed and must be logged.
+It also ensures that each result enters the log exactly once. `activity` tracks what may be running here, and `results`
+holds the results that wait for agent metadata.
+
+It does not decide which actions exist (the scheduler and the controller do), how an agent is run (`host`), or what runs
+on remote nodes (`core/remotes`).
+
+A gap is the period after a service event in which the outage may be intentional; see `gaps`.
 
 Source: Pacemaker's executor, as its users see it: a state change cancels the resource's monitors, and monitors report
 changes.
@@ -39,7 +45,7 @@ from .onset import Onsets
 from .queue import AgentJob, Name, Recurring, ResourceQueue
 from .results import METADATA_TIMER, AwaitingMetadata
 
-PARALLEL_MAX = 64  # agents at once; what stops or demotes is not counted
+PARALLEL_MAX = 64  # concurrent agents; actions that stop or demote are not counted
 SEEN_MAX = 8192  # transition keys remembered, so that a request runs once
 _TIMER = "executor-"
 AGAIN_TIMER = f"{_TIMER}again"
@@ -48,12 +54,18 @@ STOPS_ALL = "this node stops all its resources"
 
 
 class Executor(ManagerPart):
-    """Runs the actions of one node. The keys of its agents' runs begin with "run-"; it passes over the ends of other agents.
+    """Runs the resource actions of one node.
 
-    `stop_ms`: how long a resource's stop may take by the configuration, for the stops that no graph asks for. `outdated`: members that
-    take what runs on a remote node for stopped: as long as there are any, no remote node is connected. `only_tells`:
-    whether a monitor of this resource that ran out of time is no failure as long as the service answers its clients. `predict_recovery`:
-    what would follow from a failure of this monitor. `is_remote`: this is a remote node, which writes only results into the log."""
+    The keys of its agent runs begin with "run-". It ignores the exits of other agents.
+
+    - `stop_ms` returns a resource's configured stop timeout, for stops that no transition graph has requested.
+    - `outdated` returns the members whose older version would regard resources on remote nodes as stopped. While there
+      are any, no remote node is connected.
+    - `tolerates_timeout` returns whether a monitor timeout of a resource is only reported, not treated as a failure, as
+      long as the service answers its clients.
+    - `predict_recovery` returns how the cluster would recover from a failure of a monitor.
+    - `is_remote` is true on a remote node, which writes only results to the log.
+    """
 
     EVENTS = (
         ev.Started,
@@ -90,21 +102,25 @@ class Executor(ManagerPart):
         self._instances: dict[Name, ResourceQueue] = {}
         self._runs: dict[str, ResourceQueue] = {}
         self._counted: dict[str, None] = {}  # runs that PARALLEL_MAX limits
-        self._ready: OrderedDict[Name, None] = OrderedDict()  # held up by PARALLEL_MAX
-        self._timers: dict[str, tuple[Name, Recurring | None]] = {}  # None: the first in the queue was to begin later
+        self._ready: OrderedDict[Name, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
+        # None: the timer is for a delayed job at the head of the queue
+        self._timers: dict[str, tuple[Name, Recurring | None]] = {}
         self._devices = devices.RegisteredDevices()
         self._news = news.News()
         self._onsets = Onsets()
         self._gaps = gaps.Gaps(node, self._effects, can_clear=not is_remote)
         self._seen: OrderedDict[str, None] = OrderedDict()
+        # results that were submitted to the log and are not applied yet
         self._unapplied: dict[ActionResult, None] = {}
-        self._refused: list[ActionResult] = []  # of these, what the log had no room for
+        self._refused: list[ActionResult] = []  # the unapplied results that the log had no room for
+        # the resources that `stop_all` has dealt with so far; None if it is not in progress
         self._stopping: list[Name] | None = None
-        self._spared: frozenset[str] = frozenset()  # by `stop_all`
+        self._spared: frozenset[str] = frozenset()  # the resources that `stop_all` leaves running
+        # effects on success, effects on failure
         self._afterwards: tuple[tuple[fx.Effect, ...], tuple[fx.Effect, ...]] = ((), ())
         self._calls = 0
         self._run_number = 0
-        self._wall = (0, 0)  # wall seconds and BOOTTIME when they were told
+        self._wall = (0, 0)  # wall-clock seconds, and the BOOTTIME at which they were read
 
     def handle(self, event: ev.Routed, moment: Moment) -> list[fx.Effect]:
         now = moment.now
@@ -130,11 +146,11 @@ class Executor(ManagerPart):
             case ev.Started() | ev.WallClock():
                 self._wall = (event.wall, now)
             case _:
-                pass  # what others are told
+                pass  # the event is for other parts of the manager
         return self._effects.take()
 
     def running(self) -> tuple[str, ...]:
-        """Transition keys of requests that were accepted here and whose result is not in the log yet, sorted."""
+        """Return the sorted transition keys of requests that were accepted here and whose result is not in the log yet."""
         keys = {result.key for result in self._unapplied}
         keys |= {*self._awaiting_metadata.keys()}
         for instance in self._instances.values():
@@ -144,20 +160,23 @@ class Executor(ManagerPart):
         return tuple(sorted(keys))
 
     def active(self) -> tuple[str, ...]:
-        """Resources that may be active here, in the order in which they came to life."""
+        """Return the resources that may be active here, in order of activation."""
         return tuple(resource for _, resource in self._possible())
 
     def services(self) -> tuple[str, ...]:
-        """Those of `active` that are no fence devices."""
+        """Return the resources from `active` that are not fence devices."""
         return tuple(name[1] for name, request in self._possible().items() if request.agent_class != "stonith")
 
     def polled(self) -> tuple[str, ...]:
-        """Services of whose end this node learns by their next monitor only."""
+        """Return the active services whose failure this node would detect only at their next monitor."""
         return tuple(name[1] for name in self._news.polled if name in self._activity.active)
 
     def slow(self) -> tuple[tuple[str, Sentence], ...]:
-        """Operations under way of which somebody has seen what they wait for, and services that are given time to come back: the
-        resource, and a sentence."""
+        """Return (resource, localized message) pairs for the current delays.
+
+        These are the services that are being given time to come back, and the slow operations in flight whose cause is
+        known.
+        """
         jobs = [
             (each.current.request, each.current.slow) for each in self._instances.values() if each.current is not None
         ]
@@ -170,11 +189,11 @@ class Executor(ManagerPart):
 
     @property
     def activity_changes(self) -> int:
-        """Grows with whatever may have changed `activities`."""
+        """A counter that increases whenever the result of `activities` may have changed."""
         return self._activity.changes
 
     def activities(self) -> tuple[ActionRequest, ...]:
-        """What this node may be running: the request that brought each to life, in the order in which they came to it."""
+        """Return the activating request of each resource that may be running here, in order of activation."""
         return tuple(self._possible().values())
 
     def _possible(self) -> dict[Name, ActionRequest]:
@@ -186,17 +205,20 @@ class Executor(ManagerPart):
         return self._activity.possible(starting)
 
     def new_call(self) -> int:
-        """The number of another operation, for a result that this executor did not ask for."""
+        """Return a new call ID, for the result of an operation that this executor did not run."""
         self._calls += 1
         return self._calls
 
     def recall(self, activities: Sequence[ActionRequest]) -> None:
-        """What the former manager of this boot was running."""
+        """Record the resources that the previous manager process in this boot was running."""
         self._activity.recall(activities)
 
     def resume(self, active: Mapping[str, bool], last_call: int) -> None:
-        """The cluster has told this node what it knows. `active`: what certainly runs here, and whether it is promoted. `last_call`: the
-        numbers of operations go on from there."""
+        """Adopt the cluster's knowledge about this node.
+
+        `active` maps the resources that are certain to run here to whether each is promoted. Call IDs continue from
+        `last_call`.
+        """
         self._calls = max(self._calls, last_call)
         for request in self._activity.resume(active, self.node):
             if request.agent_class == "stonith":
@@ -204,7 +226,7 @@ class Executor(ManagerPart):
 
     @property
     def is_stopping(self) -> bool:
-        """`stop_all` is under way."""
+        """Whether `stop_all` is in progress."""
         return self._stopping is not None
 
     def stop_all(
@@ -214,16 +236,19 @@ class Executor(ManagerPart):
         otherwise: Sequence[fx.Effect] = (),
         spared: Collection[str] = (),
     ) -> list[fx.Effect]:
-        """Stop whatever is active, the youngest first, one after the other; nothing else begins meanwhile. What is `spared` runs on.
+        """Stop all active resources except the `spared` ones, one at a time, the most recently started first.
 
-        Ends with the report "all-stopped" and the effects `then`, or with "stop-all-failed", which names what did not
-        stop, and `otherwise`. While it is under way a further call only replaces these effects."""
+        No other action begins meanwhile. On success, the executor emits the report "all-stopped" and the effects
+        `then`. Otherwise it emits "stop-all-failed", which names the resources that did not stop, and the effects
+        `otherwise`. A further call while this is in progress only replaces these effects.
+        """
         if then or otherwise or self._stopping is None:
             self._afterwards = (tuple(then), tuple(otherwise))
         if self._stopping is None:
             self._stopping = []
             self._spared = frozenset(spared)
-            self._activity.active = self._possible()  # the stop of what is being started waits for the end of that
+            # a resource that is starting is stopped once its start has finished
+            self._activity.active = self._possible()
             for instance in [each for name, each in self._instances.items() if name[1] not in self._spared]:
                 self._cancel_all_recurring(instance)
                 self._drop_own_probe(instance, now)
@@ -258,6 +283,7 @@ class Executor(ManagerPart):
             self._unapplied.pop(entry, None)
 
     def _lost(self, event: ev.EntryLost, now: int) -> None:
+        """Submit a lost result to the log again, after a pause if the log had no room for it."""
         entry = event.entry
         if not isinstance(entry, ActionResult) or entry not in self._unapplied:
             return
@@ -298,8 +324,10 @@ class Executor(ManagerPart):
             self._advance(instance, now)
 
     def _history_cleared(self, cleared: HistoryCleared) -> None:
-        """A forgotten monitor is not run any more; a forgotten failure is news when it shows again. The history of fencing has
-        nothing to do with it."""
+        """Cancel the monitors whose history was cleared, and let a cleared failure be logged again if it recurs.
+
+        Clearing the fencing history has no effect here.
+        """
         if cleared.fences or not cleared.history:
             return
         self._gaps.note_cleared(cleared)
@@ -368,7 +396,7 @@ class Executor(ManagerPart):
             self._forget_if_idle(instance)
 
     def _heard(self, event: ev.ServiceNews, now: int) -> None:
-        """A service may have ended: its agent is asked at once."""
+        """Run the monitors early for the services that the event says may have stopped."""
         for instance in [] if self.is_stopping else list(news.concerned(event, self._instances.values())):
             self._onsets.on_event(instance.name, event, now)
             monitor = news.find_monitor(instance)
@@ -379,7 +407,7 @@ class Executor(ManagerPart):
                 self._rearm(instance, monitor, news.next_at(monitor, now))
 
     def _looked_at(self, event: ev.AgentSlow, now: int) -> None:
-        """A run that has ended meanwhile, or was told to, is of no interest."""
+        """Diagnose a slow action and report a new cause. Ignore a run that has finished or been cancelled meanwhile."""
         instance = self._runs.get(event.key)
         job = instance.current if instance is not None else None
         if job is None or job.run != event.key or job.given_up:
@@ -401,7 +429,7 @@ class Executor(ManagerPart):
             self._instances.pop(instance.name, None)
 
     def _advance(self, instance: ResourceQueue, now: int) -> None:
-        """Begin the next of the resource's actions, if none runs and there is room for one."""
+        """Begin the resource's next action, if none is running and PARALLEL_MAX allows it."""
         if instance.current is not None and instance.current.survives:
             self._pass_over(instance, now)
         while instance.current is None and instance.jobs:
@@ -432,8 +460,11 @@ class Executor(ManagerPart):
         self._forget_if_idle(instance)
 
     def _pass_over(self, instance: ResourceQueue, now: int) -> None:
-        """`stop_all` goes on with the others. This one is stopped when what could not be ended is gone. Notifications are passed
-        over: the stop that the DC wants next must be asked for, so that it can fail."""
+        """Resolve the jobs that must not wait behind an agent that could not be killed.
+
+        `stop_all` continues with the other resources; this one is stopped once the agent has exited. Notifications are
+        skipped, so that the DC goes on to request the stop and that stop can fail.
+        """
         for job in [job for job in instance.jobs if job.request.operation == "notify"]:
             instance.jobs.remove(job)
             self._ended(instance, job, (results.OCF_OK, 0, ""), now)
@@ -481,7 +512,7 @@ class Executor(ManagerPart):
             self._counted[job.run] = None
 
     def _begin_device(self, instance: ResourceQueue, job: AgentJob, now: int) -> None:
-        """A fence device: most of it is done at once; to check the device its agent is run."""
+        """Begin an action on a fence device. Most complete at once; the agent runs only to check the device."""
         request = job.request
         registered = self._devices.is_registered(instance.name)
         match request.operation:
@@ -523,26 +554,29 @@ class Executor(ManagerPart):
                 ended = self._device_checked(instance.name, job.request, ended)
             self._ended(instance, job, ended, now, event)
         is_service = job.request.agent_class != "stonith" and job.request.operation not in LEAVES_MONITORS
-        if event.alive and is_service:  # nothing may follow it before it is gone
+        if event.alive and is_service:  # no other action may begin until this agent has exited
             job.given_up = job.survives = True
             instance.current, self._runs[event.key] = job, instance
         self._advance(instance, now)
         self._room_for_more(now)
 
     def _tell_errors(self, job: AgentJob, event: ev.AgentExited, ended: results.Outcome) -> None:
-        """What the agent wrote to standard error, into this node's log. A monitor that says the same again is not repeated."""
+        """Write the agent's standard error to this node's log, unless a monitor repeats its previous output."""
         monitor, said = job.recurring, hash(event.errors) if event.errors else 0
         if monitor is not None:
             if monitor.said == said:
                 return
             monitor.said = said
         if job.is_own_probe or job.tries:
-            return  # the same again and again; the last failure takes its words into the history
+            return  # these would repeat the same output; the last failure records it in the history
         failed = has_failed(ended[0], ended[1], job.request.key)
         about = {"resource": job.request.resource, "operation": job.request.operation}
         self._effects += fx.agent_reports(event.errors, failed=failed, **about)
 
     def _device_checked(self, name: Name, request: ActionRequest, ended: results.Outcome) -> results.Outcome:
+        """Register a fence device whose start succeeded, and return the outcome with the agent's exit code mapped to an
+        OCF code.
+        """
         rc, status, reason = ended
         if request.operation == "start" and rc == 0 and status == 0:
             self._devices.register(name, request)
@@ -563,6 +597,7 @@ class Executor(ManagerPart):
         now: int,
         event: ev.AgentExited | None = None,
     ) -> None:
+        """Handle the outcome of a job: hold it back, retry the job, or log the result. `event` is None if no agent ran."""
         if job.is_own_probe:
             self._probed(instance, job, ended, now)
             return
@@ -598,7 +633,9 @@ class Executor(ManagerPart):
     def _only_slow(
         self, instance: ResourceQueue, job: AgentJob, monitor: Recurring, event: ev.AgentExited, now: int
     ) -> results.Outcome | None:
-        """The outcome to record in place of a failure if the service is only slow and answers its clients; else None."""
+        """Return the outcome to record instead of a timeout if the service is slow but still answers its clients, else
+        None.
+        """
         since, monitor.told_since = monitor.told_since, 0
         is_late = (
             event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
@@ -620,6 +657,7 @@ class Executor(ManagerPart):
         now: int,
         event: ev.AgentExited | None,
     ) -> None:
+        """Log the result of a recurring monitor if it has changed, and schedule the next run."""
         monitor.waiting = False
         started_at = event.started_at if event else 0
         if monitor.last != ended[:2]:
@@ -641,6 +679,7 @@ class Executor(ManagerPart):
         event: ev.AgentExited | None = None,
         changed_at: int = 0,
     ) -> None:
+        """Submit a job's result to the log, as soon as the agent's metadata is available."""
         started_at = (event.started_at if event else 0) or self._wall_seconds(now)
         ended = results.EndedAction(
             request=job.request,
@@ -666,7 +705,7 @@ class Executor(ManagerPart):
     def _counts(
         self, job: AgentJob, monitor: Recurring, ended: results.Outcome, event: ev.AgentExited, now: int
     ) -> bool:
-        """Return whether the answer of a recurring monitor goes into the log."""
+        """Pass a recurring monitor's result to the gap tracking, and return whether it counts for the log."""
         request = monitor.request
         is_bad = has_failed(effective_rc(ended[0]), ended[1], request.key)
         is_early = is_bad and monitor.heard is not None and not event.alive and not event.system_stops
@@ -691,7 +730,7 @@ class Executor(ManagerPart):
         instance.jobs.appendleft(job)
 
     def _probe(self, resource: str, now: int) -> None:
-        """Look whether somebody has started a service here after the cluster stopped it."""
+        """Check whether the service was started here from outside the cluster after the cluster stopped it."""
         monitor = self._gaps.find_probed(resource)
         if monitor is None:
             return
@@ -716,7 +755,9 @@ class Executor(ManagerPart):
         self._gaps.note_probe(instance.name[1], is_active, now)
 
     def _drop_own_probe(self, instance: ResourceQueue, now: int) -> None:
-        """Nothing waits for a probe that the cluster has not asked for."""
+        """Cancel the executor's own probes of a resource, so that no action has to wait for a probe that the cluster
+        did not request.
+        """
         jobs = [
             job
             for job in (*instance.jobs, instance.current)
@@ -759,6 +800,7 @@ class Executor(ManagerPart):
             self._effects.cancel_timer(name)
 
     def _stop_next(self, now: int) -> None:
+        """Queue the next stop for `stop_all`, or report its end if no resource is left."""
         assert self._stopping is not None
         waiting = [
             name

@@ -1,9 +1,12 @@
-"""Events by which a node hears at once that a service may have ended, and what becomes of them.
+"""Runs a service's monitor early when an event from the kernel or systemd suggests that the service has stopped.
 
-An event only brings the service's own recurring monitor forward: the agent stays the judge. Who has configured no such monitor gets none.
-Decided here: which services an event concerns, when it is passed over, and when the first bad answer does not count yet. That is so while
-a process above the dead one lives, such as `mysqld_safe`: it may be starting the service again, and a poll every ten seconds would rarely
-have met the gap. The rules for gaps that somebody intends are in `gaps`.
+An event (`ServiceNews`) only brings the service's own recurring monitor forward; the agent still decides whether the
+service has failed. A service without such a monitor is not checked.
+
+This module decides which services an event concerns, when an event is ignored, and when a first failed result does not
+count yet. A failure does not count at first while a parent of the dead process, such as `mysqld_safe`, is alive. That
+parent may be restarting the service, and a poll every ten seconds would rarely have noticed the outage. The rules for
+intentional outages are in `gaps`.
 """
 
 from __future__ import annotations
@@ -17,38 +20,44 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from .queue import EarlyCheck, Name, Recurring, ResourceQueue
 
-SETTLES_NS = 3 * SECOND  # after a start: addresses are still being announced, daemons fork
-EVERY_NS = SECOND  # between two monitors of a service that events begin
-MINUTE_NS, MINUTE_MAX = 60 * SECOND, 10
-AGAIN_NS = (SECOND, 2 * SECOND)  # after a bad answer, while a supervisor may start the service again
-HELD_NS = (SECOND, *(2 * SECOND,) * 10, 10 * SECOND)  # after answers that are held back; the last pause is repeated
+SETTLES_NS = 3 * SECOND  # after a start, while addresses are still being announced and daemons fork
+EVERY_NS = SECOND  # between two early monitors of one service
+MINUTE_NS, MINUTE_MAX = 60 * SECOND, 10  # the limit on early monitors of one service per minute
+AGAIN_NS = (SECOND, 2 * SECOND)  # after a failed result, while a supervisor may restart the service
+HELD_NS = (SECOND, *(2 * SECOND,) * 10, 10 * SECOND)  # after results that are held back; the last pause repeats
 FORGOTTEN_MAX = 4096
 
 
 class News:
+    """Schedules and rate-limits the monitor runs that events trigger."""
+
     def __init__(self) -> None:
-        self._begun: dict[Name, deque[int]] = {}  # when events began monitors
+        self._begun: dict[Name, deque[int]] = {}  # the times of each service's recent early monitors
         self._started: dict[Name, int] = {}
-        self.polled: dict[Name, None] = {}  # that run, and of whose end nobody would tell this node
+        self.polled: dict[Name, None] = {}  # running services for whose failure this node would get no event
 
     def started(self, name: Name, now: int) -> None:
-        """Note when a service's start was over."""
+        """Record the time at which a service's start finished."""
         self._started[name] = now
         if len(self._started) > FORGOTTEN_MAX:
             self._started.pop(next(iter(self._started)))
 
     def monitored(self, name: Name, event: ev.AgentExited) -> None:
+        """Record whether the service depends on polling alone, as the agent's exit event reports."""
         self.polled.pop(name, None)
         if event.is_polled:
             self.polled[name] = None
 
     def heard(self, event: ev.ServiceNews, instance: ResourceQueue, monitor: Recurring, now: int) -> bool:
-        """Return whether the monitor is to begin at `heard.at`. If not, it is on its way already, or the event is passed over and the next
-        monitor finds what there is to find."""
+        """Request an early run of the monitor, and return whether the caller must reschedule it.
+
+        If False, a run is already pending, or the event is ignored and the next regular monitor will detect any
+        failure.
+        """
         current = instance.current
         if (
             event.about == "service" and not event.is_supervised
-        ):  # the supervisor has ended, too: nobody starts it again
+        ):  # the supervisor has exited too, so nothing will restart the service
             for earlier in filter(None, (monitor.heard, monitor.late)):
                 earlier.is_supervised = False
         is_running = current is not None and current.recurring is monitor
@@ -58,12 +67,13 @@ class News:
             return False
         heard = EarlyCheck(at=at, is_supervised=event.is_supervised)
         if is_running:
-            monitor.late = heard  # it may have looked before
+            monitor.late = heard  # the running monitor may have checked the service before the event
             return False
         monitor.heard = heard
         return not monitor.waiting
 
     def _next_turn(self, name: Name, now: int) -> int | None:
+        """Reserve and return the earliest time for another early monitor, or None if the limit per minute is reached."""
         begun = self._begun.setdefault(name, deque(maxlen=MINUTE_MAX))
         if len(self._begun) > FORGOTTEN_MAX:
             self._begun.pop(next(iter(self._begun)))
@@ -75,22 +85,29 @@ class News:
 
 
 def find_monitor(instance: ResourceQueue) -> Recurring | None:
-    """Return the monitor that an event brings forward. There is none while an action is under way, which may be what ended the service."""
+    """Return the monitor that an event brings forward.
+
+    Return None while a non-recurring action is pending, because that action may be what stopped the service.
+    """
     jobs = (*instance.jobs, *([instance.current] if instance.current else []))
     if any(job.recurring is None for job in jobs):
         return None
     monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
     monitors = [
         each for each in monitors if each.last is not None or not each.request.start_delay_ms
-    ]  # the service may need that time
+    ]  # the service may need its start delay
     return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
 def counts(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
-    """Whether an answer is one for the log. Afterwards `next_at` says when the monitor comes again."""
+    """Update the monitor's early-run state with a result, and return whether the result counts for the log.
+
+    Afterwards, `next_run_time` gives the time of the next run.
+    """
     heard = monitor.heard
     if heard is not None and has_failed:
-        if system_stops:  # it ends services in its own order: no reason to start one again
+        # the system is shutting down and stops services in its own order, so do not restart them
+        if system_stops:
             monitor.heard = None
             return False
         if is_held or (heard.is_supervised and heard.answers < len(AGAIN_NS)):
@@ -101,8 +118,9 @@ def counts(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bo
 
 
 def next_at(monitor: Recurring, now: int) -> int:
-    """The time at which a monitor runs again after a run that ends at `now`. A run that an event has begun does not put off the next
-    ordinary one."""
+    """Return the time of a monitor's next run, after a run that finishes at `now`. An early run does not postpone the
+    next regular one.
+    """
     if monitor.due <= now:
         monitor.due = now + monitor.request.interval_ms * MILLISECOND
     if monitor.heard is None:
@@ -116,7 +134,10 @@ def next_at(monitor: Recurring, now: int) -> int:
 
 
 def concerned(event: ev.ServiceNews, instances: Iterable[ResourceQueue]) -> Iterator[ResourceQueue]:
-    """The services that an event is about. For an address or a mount, these are the services that have it among their parameters."""
+    """Yield the queues of the services that an event concerns.
+
+    For an address or a mount, these are the services that have it among their parameters.
+    """
     if event.about == "service":
         yield from (each for each in instances if each.name[1] == event.name)
         return
@@ -130,7 +151,7 @@ def concerned(event: ev.ServiceNews, instances: Iterable[ResourceQueue]) -> Iter
 
 
 def _as_written(about: str, value: str) -> str:
-    """The same for the same address or place, however people write it."""
+    """Return the canonical form of an IP address or a mount point, so that different spellings compare equal."""
     if about == "mount":
         return value.rstrip("/") or "/"
     try:

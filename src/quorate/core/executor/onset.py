@@ -1,7 +1,10 @@
-"""Which event of the kernel or of systemd was the beginning of a service's failure. The failed monitor's result carries it to all nodes.
+"""Finds the kernel or systemd event that marked the onset of a service's failure.
 
-Events may be false, so one counts only if no monitor that began after it has found the service well. This module only observes: when a
-monitor runs, and which of its answers are logged, is decided in `news`.
+The result of the failed monitor carries that event to all nodes. Events can be false, so an event counts only if no
+monitor that began after it has found the service healthy.
+
+This module only observes. `EarlyMonitors` and the functions beside it decide when a monitor runs and which of its
+results are logged.
 """
 
 from __future__ import annotations
@@ -18,26 +21,28 @@ from .queue import AgentJob, Name
 PROMPT_NS = (
     1_500 * MILLISECOND
 )  # Events bring a monitor forward once a second at most. A later one was not caused by the event.
-PENDING_MAX = 16  # for each service; beyond that, a new event replaces the newest one
+PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
 _KINDS = {"systemd": "unit", "service": "service"}  # The class `service` stands for a unit or for an init script.
 
 
 class PendingEvent(msgspec.Struct, frozen=True):
-    """An event that no good answer has refuted. `at` is in ns."""
+    """An event that no successful monitor has refuted. `at` is its time in ns."""
 
     at: int
     news: ev.ServiceNews
 
 
 class Onset(msgspec.Struct, frozen=True):
-    """The event before the first bad answer. `is_confirmed`: that monitor followed it at once."""
+    """The event that preceded the first failed monitor result. `is_confirmed` is true if that monitor followed it at
+    once.
+    """
 
     event: PendingEvent
     is_confirmed: bool
 
 
 class Onsets:
-    """Follows the events and the monitors' answers of each service, until its failure is logged or it is started or stopped."""
+    """Tracks the events and monitor results of each service until its failure is logged or it is started or stopped."""
 
     def __init__(self) -> None:
         self._pending: dict[Name, list[PendingEvent]] = {}
@@ -48,7 +53,7 @@ class Onsets:
         pending[PENDING_MAX - 1 :] = [PendingEvent(now, news)]
 
     def on_action_ended(self, name: Name, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
-        """Take note of an action's end, also of an answer that is held back."""
+        """Record that an action has finished, even if its result is held back from the log."""
         operation = job.request.operation
         if operation == "notify" or (operation == "monitor" and not job.begun_at):
             return
@@ -79,13 +84,15 @@ class Onsets:
 
 
 def _has_failed_before(job: AgentJob) -> bool:
-    """Return whether the last answer of this monitor that counted was a failure, too."""
+    """Return whether the previous result of this monitor that counted was also a failure."""
     last = job.recurring.last if job.recurring is not None else None
     return last is not None and status.has_failed(status.effective_rc(last[0]), last[1], job.request.key)
 
 
 def _choose(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> Onset | None:
-    """Choose among the events before a bad answer. A monitor that hangs confirms only an event that brought it forward."""
+    """Choose the onset among the events before a failed result. A monitor that timed out confirms only an event that
+    triggered it.
+    """
     if timed_out:
         pending = [event for event in pending if job.queued_at - PROMPT_NS <= event.at <= job.begun_at]
     prompt = next((event for event in pending if event.at >= job.queued_at - PROMPT_NS), None)

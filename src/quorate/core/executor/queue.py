@@ -1,6 +1,8 @@
-"""The work of one resource on one node: a queue of single actions, its recurring ones, and what is known of one that takes long.
+"""The executor's state for one resource on one node: its job queue, its recurring monitors, and the diagnosis of a slow
+action.
 
-One action runs at a time: single ones in the order of the log. Recurring ones take their place in the same queue when they are due.
+One action runs at a time. Non-recurring actions run in log order, and recurring ones join the same queue when they are
+due.
 """
 
 from __future__ import annotations
@@ -21,30 +23,27 @@ Name = tuple[str, str]  # target node, resource
 
 
 class EarlyCheck(msgspec.Struct, kw_only=True):
-    """Why a monitor runs before its time (`news`). `at`: ns, not earlier. `is_supervised`: somebody may be starting the service again.
-    `answers`: bad ones that did not count."""
+    """A request to run a monitor early, because an event suggests that the service has stopped."""
 
-    at: int
-    is_supervised: bool
-    answers: int = 0
+    at: int  # the earliest time to run, in ns
+    is_supervised: bool  # a supervisor process may be restarting the service
+    answers: int = 0  # failed results that did not count
 
 
 class Recurring(msgspec.Struct, kw_only=True):
-    """A monitor that comes back. `reported`: what the log has of it. `changed_at`: wall seconds of the last change. `said`: hash of
-    what its agent wrote to standard error the last time. `due`: ns, when it runs if no event comes. `late`: an event that came while it
-    ran. `told_since`: ns, since when it runs out of time and this is only told; 0: it does not."""
+    """The state of a recurring monitor."""
 
     request: ActionRequest
     call_id: int
-    reported: tuple[int, int, Said] | None = None
-    last: tuple[int, int] | None = None
-    changed_at: int = 0
-    waiting: bool = False  # a job of it stands in the queue or runs
-    said: int = 0
-    due: int = 0
-    heard: EarlyCheck | None = None
-    late: EarlyCheck | None = None
-    told_since: int = 0
+    reported: tuple[int, int, Said] | None = None  # the outcome that was last submitted to the log
+    last: tuple[int, int] | None = None  # rc and op-status of the last result that counted
+    changed_at: int = 0  # wall-clock seconds at which `last` changed
+    waiting: bool = False  # a job for this monitor is queued or running
+    said: int = 0  # hash of the agent's standard error in the last run
+    due: int = 0  # when it runs next if no event arrives, in ns
+    heard: EarlyCheck | None = None  # the early run that an event has requested, if any
+    late: EarlyCheck | None = None  # the early run for an event that arrived while the monitor was running
+    told_since: int = 0  # since when (ns) its timeouts have been reported but tolerated; 0 if they are not
 
     @property
     def slot(self) -> tuple[str, int]:
@@ -52,20 +51,20 @@ class Recurring(msgspec.Struct, kw_only=True):
 
 
 class AgentJob(msgspec.Struct, kw_only=True):
-    """One run. `local`: asked for by this executor itself, not by the log. `tries`: how often it has failed before (`gaps`)."""
+    """One run of an agent, queued or in progress."""
 
     request: ActionRequest
     call_id: int
     queued_at: int
-    run: str = ""  # key of its RunAgent
+    run: str = ""  # the key of its RunAgent effect
     not_before: int = 0
     begun_at: int = 0
     recurring: Recurring | None = None
-    local: bool = False
-    given_up: bool = False  # cancelled while it ran, or told already: its result is of no interest
-    survives: bool = False  # it could not be ended: it may do its work yet
-    tries: int = 0
-    slow: Slow | None = None  # since somebody has looked why it takes so long
+    local: bool = False  # requested by the executor itself, not through the log
+    given_up: bool = False  # cancelled while running, or already reported, so its result is ignored
+    survives: bool = False  # the agent could not be killed and may still do its work
+    tries: int = 0  # how often it has failed before (see `gaps`)
+    slow: Slow | None = None  # set once its processes have been sampled to find out why it is slow
 
     @property
     def is_own_probe(self) -> bool:
@@ -73,6 +72,8 @@ class AgentJob(msgspec.Struct, kw_only=True):
 
 
 class ResourceQueue(msgspec.Struct, kw_only=True):
+    """The pending jobs, the running job and the recurring monitors of one resource."""
+
     name: Name
     jobs: deque[AgentJob] = msgspec.field(default_factory=deque)
     current: AgentJob | None = None
@@ -83,21 +84,20 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
         return self.current is None and not self.jobs and not self.recurring
 
 
-# What this node keeps and tells of a look at their processes. What they wait for is judged in `core/slowness`. `AgentSlow` says when a
-# look comes.
+# Slow actions: what this node stores and reports after sampling an action's processes. `core/slowness` works out what
+# they are waiting for. `AgentSlow` documents when a sample is taken.
 
-TOLD_NS = 3600 * SECOND  # of a monitor that always runs out of time: so long it is only told
+TOLD_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
 _NAMED_MAX = 5
 
 
 class Slow(msgspec.Struct, frozen=True):
-    """What a look at a slow action has found. `cause` is the sentence, or None where no rule fits. `after_ns` is how long the action had
-    run. `is_alive` says whether the service is alive."""
+    """The diagnosis of a slow action, made from a sample of its processes."""
 
-    cause: Sentence | None
+    cause: Sentence | None  # a localized message, or None if no rule matches
     subject: tuple[str, ...]
-    after_ns: int
-    is_alive: bool
+    after_ns: int  # how long the action had been running
+    is_alive: bool  # whether the service is alive
 
     @property
     def said(self) -> Said:
@@ -105,7 +105,9 @@ class Slow(msgspec.Struct, frozen=True):
 
 
 def judged(look: WaitSample, before: Slow | None, after_ns: int) -> Slow:
-    """A look that finds nothing does not contradict the one before it; one that finds something else does."""
+    """Return the diagnosis for a sample. A sample that shows no cause keeps the previous cause; one that shows another
+    replaces it.
+    """
     found = cause(look)
     if found is None:
         return (
@@ -128,7 +130,9 @@ def takes_long(request: ActionRequest, slow: Slow) -> Sentence:
 
 
 def reports(request: ActionRequest, slow: Slow, look: WaitSample) -> list[fx.Report]:
-    """The report of a slow action for this node's log: the sentence, or the bare facts."""
+    """Return the report of a slow action for this node's log: the cause if it is known, otherwise the states of its
+    processes.
+    """
     fields = {"resource": request.resource, "operation": request.operation, "time": f"{slow.after_ns / SECOND:.0f}s"}
     if slow.cause is not None:
         return [fx.Report(severity="notice", code="agent-slow", fields={**fields, "why": in_words(slow.cause)})]

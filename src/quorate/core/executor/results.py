@@ -1,4 +1,6 @@
-"""What an agent's end means in the history: Pacemaker's op-status, digests, reasons.
+"""Turns an agent's exit into a result for the resource history, with Pacemaker's op-status, digests and exit reason.
+
+The digests depend on the agent's metadata, so `AwaitingMetadata` holds a result back while that is loading.
 
 Source: Pacemaker Administration, "OCF return codes"; histories of 2.1.5 clusters.
 """
@@ -34,24 +36,24 @@ from quorate.model.words import in_words
 from .devices import monitor_timeout_ms
 from .queue import AgentJob
 
-# What the executor needs of an agent's metadata: which parameters cannot be reloaded, which are secret.
-# They stand in the history as `op-force-restart` and `op-secure-params`. Source: Pacemaker Administration, "Agents"; OCF resource agent
-# API 1.0 and 1.1.
+# The executor needs to know from an agent's metadata which parameters cannot be reloaded and which are secret. The
+# history records them as `op-force-restart` and `op-secure-params`. Source: Pacemaker Administration, "Agents"; OCF
+# resource agent API 1.0 and 1.1.
 
 
 class ParameterFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the executor needs of an agent's metadata. `restart` has the parameters whose change needs a restart, and is None if the agent
-    cannot reload. `private` has the secret ones."""
+    """The parts of an agent's metadata that the executor needs."""
 
+    # parameters whose change needs a restart; None if the agent cannot reload
     restart: tuple[str, ...] | None = None
-    private: tuple[str, ...] = ()
+    private: tuple[str, ...] = ()  # secret parameters
 
 
 NO_FACTS = ParameterFacts()
 
 
 def read_facts(xml: bytes) -> ParameterFacts | None:
-    """Read the facts from an agent's metadata. Returns None for what is no metadata."""
+    """Read the parameter facts from an agent's metadata. Return None if `xml` is not valid metadata."""
     try:
         metadata = parse_metadata(xml)
     except AgentError:
@@ -60,7 +62,9 @@ def read_facts(xml: bytes) -> ParameterFacts | None:
 
 
 def spaced(names: tuple[str, ...]) -> str:
-    """The names with spaces around them, as Pacemaker keeps such a list, so that " name " can be searched in it; empty for none."""
+    """Join names with surrounding spaces, as Pacemaker does so that " name " can be searched for. Return "" for no
+    names.
+    """
     return f"  {' '.join(names)}  " if names else ""
 
 
@@ -70,8 +74,9 @@ OCF_OK, OCF_ERROR, OCF_UNIMPLEMENTED, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_PR
 ACTIVE_CODES = frozenset({0, 8, 190, 191})
 PROMOTED_CODES = frozenset({8, 191})
 OCF_DEGRADED, OCF_DEGRADED_PROMOTED = 190, 191
-_NAMED_CODES = frozenset({*range(10), 190, 191})  # a status has a word for each; of any other it says "unknown"
-# reloads and secrets are looked up in the metadata of classes that have parameters, for these operations
+# status output names these; any other code is shown as "unknown"
+_NAMED_CODES = frozenset({*range(10), 190, 191})
+# Reloadable and secret parameters are looked up in the metadata only for these agent classes and operations.
 _CLASSES_WITH_PARAMETERS = frozenset({"ocf", "stonith"})
 _OPERATIONS_WITH_DIGESTS = frozenset(
     {"start", "monitor", "promote", "demote", "reload", "reload-agent", "migrate_to", "migrate_from"}
@@ -89,14 +94,15 @@ def needs_metadata(request: ActionRequest) -> bool:
 
 
 def agent_name(request: ActionRequest) -> str:
-    """The agent's name as `LoadMetadata` has it: class[:provider]:type."""
+    """Return the agent's name in the form that `LoadMetadata` uses: class[:provider]:type."""
     parts = (request.agent_class, request.provider, request.agent)
     return ":".join(part for part in parts if part)
 
 
 def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
-    """(rc, op-status, exit reason) of an ended action."""
-    if request.operation == "notify":  # however it ended: what it tells of must not depend on it
+    """Return the rc, op-status and exit reason of a finished action."""
+    # always a success, because the action that it announces must not depend on it
+    if request.operation == "notify":
         return OCF_OK, COMPLETE, ""
     told = event.said or event.reason
     if event.is_refused:
@@ -115,7 +121,7 @@ def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
         return OCF_ERROR, TIMEOUT, say("reasons.with-why", what=late, why=told) if told else late
     if event.killed:
         return OCF_ERROR, ERROR, told or say("reasons.ended-early")
-    if request.agent_class == "stonith" and event.rc:  # fence agents know no ocf-exit-reason
+    if request.agent_class == "stonith" and event.rc:  # fence agents do not print ocf-exit-reason
         return event.rc, COMPLETE, told or last_words(event.errors)
     reason: Said = told
     if event.rc == OCF_UNIMPLEMENTED and not reason:
@@ -127,8 +133,10 @@ def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
 
 
 def only_slow(request: ActionRequest, *, is_promoted: bool) -> Outcome:
-    """The outcome of a monitor that ran out of time, while the service answers its clients. Pacemaker has a code for what runs and is not
-    well."""
+    """Return the outcome of a monitor that timed out while the service still answers its clients.
+
+    It uses Pacemaker's "degraded" codes, which mean that a resource is running but not healthy.
+    """
     return (
         OCF_DEGRADED_PROMOTED if is_promoted else OCF_DEGRADED,
         COMPLETE,
@@ -139,9 +147,14 @@ def only_slow(request: ActionRequest, *, is_promoted: bool) -> Outcome:
 def with_last_words(
     ended: Outcome, event: AgentExited | None, request: ActionRequest, waited_for: Said = ""
 ) -> Outcome:
-    """An outcome for the history. A failure says what the agent wrote last, and which code it gave if the recorded one does not tell. One
-    that ran out of time says what it waited for, if that is known.
-    What makes a monitor's result news is the plain outcome: the words of an agent may have another time in them at each run."""
+    """Return the outcome for the history, with details added to the reason if it is a failure.
+
+    The details are the agent's last output, its exit code if the recorded rc does not show it, and, after a timeout,
+    what it was waiting for if that is known.
+
+    Use the plain outcome to decide whether a monitor's result has changed, because the agent's output may contain a
+    different timestamp on each run.
+    """
     rc, status, reason = ended
     if event is None or rc == RC_REFUSED or not has_failed(rc, status, request.key):
         return ended
@@ -153,15 +166,18 @@ def with_last_words(
     )
     errors = (
         "" if request.agent_class == "stonith" and not event.timed_out else event.errors
-    )  # the reason is of them already
+    )  # a fence agent's reason already comes from its standard error
     if request.agent_class in _SCRIPTS and not errors.strip():
-        errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts tell it where people see it
+        errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts print their errors to standard output
     return rc, status, in_full(reason, None if is_told else exact, errors)
 
 
 def _has_another_way(operation: str, rc: int) -> bool:
-    """Whether a stop and a start do what the agent did not. Its code says nothing of them then: 3, for an action that it does not
-    have, would forbid the node to the resource."""
+    """Return whether a stop and a start can achieve what the failed reload or migration did not.
+
+    The agent's code then says nothing about those actions. In particular, code 3 (unimplemented) would ban the resource
+    from the node.
+    """
     return rc != OCF_OK and operation in _RELOADS or rc == OCF_UNIMPLEMENTED and operation in _MIGRATIONS
 
 
@@ -174,7 +190,7 @@ def unsupported(request: ActionRequest) -> Outcome:
 
 
 class EndedAction(msgspec.Struct, frozen=True, kw_only=True):
-    """A job that is over. Times in wall seconds."""
+    """A finished job whose result is yet to be logged. `started_at` and `changed_at` are in wall-clock seconds."""
 
     request: ActionRequest
     call_id: int
@@ -192,7 +208,7 @@ def queue_ms(job: AgentJob) -> int:
 
 
 def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionResult:
-    """`facts` None: the agent's metadata is not known."""
+    """Build the log entry for a finished action. `facts` is None if the agent's metadata is not known."""
     request = ended.request
     rc, status, reason = ended.outcome
     text = in_words(reason)
@@ -224,36 +240,40 @@ def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionRes
         secure_parameters=spaced(facts.private) if facts.private else None,
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
-        said=coded(reason if len(text) <= REASON_CHARACTERS_MAX else text),  # an agent may write a whole file into it
+        # an agent may put a whole file into its reason
+        said=coded(reason if len(text) <= REASON_CHARACTERS_MAX else text),
         event=ended.event or msgspec.UNSET,
     )
 
 
-# The agent's metadata says what of the parameters the log must know.
+# The agent's metadata determines which parameter digests a result needs.
 
 FACTS_MAX = 512
-METADATA_WAIT_NS = 5 * SECOND  # a result does not wait longer for its agent's metadata
+METADATA_WAIT_NS = 5 * SECOND  # the longest that a result waits for its agent's metadata
 METADATA_RETRY_NS = 60 * SECOND
 METADATA_TIMER = "executor-metadata:"
 
 
 class AwaitingMetadata:
-    """`log` takes a result as soon as it is whole."""
+    """Caches agent metadata, and holds results back while their agent's metadata is loading.
+
+    The `log` callback receives each result as soon as it is complete.
+    """
 
     def __init__(self, log: Callable[[ActionResult], None], out: fx.Effects) -> None:
         self._log = log
         self._out = out
         self._facts: OrderedDict[str, ParameterFacts] = OrderedDict()
-        self._loading: dict[str, int] = {}  # agents whose metadata is on its way: since when
-        self._lacking: dict[str, int] = {}  # agents whose metadata was not to be had: since when
+        self._loading: dict[str, int] = {}  # agents whose metadata is loading, and since when
+        self._lacking: dict[str, int] = {}  # agents whose metadata could not be loaded, and when that was tried
         self._waiting: dict[str, list[EndedAction]] = {}  # by agent
 
     def keys(self) -> Iterator[str]:
-        """Transition keys of what waits."""
+        """Return the transition keys of the waiting results."""
         return (ended.request.key for waiting in self._waiting.values() for ended in waiting)
 
     def want(self, request: ActionRequest, now: int) -> None:
-        """The metadata of the agent that this needs."""
+        """Start loading the metadata of the request's agent, unless it is cached or was requested recently."""
         agent = agent_name(request)
         if request.agent_class not in ("ocf", "stonith") or agent in self._facts:
             return
@@ -263,7 +283,7 @@ class AwaitingMetadata:
             self._out.append(fx.LoadMetadata(agent=agent))
 
     def add(self, ended: EndedAction, now: int) -> None:
-        """The result goes into the log, at once or when the agent's metadata is here."""
+        """Log the result, either at once or when the agent's metadata has arrived."""
         agent = agent_name(ended.request)
         since = self._loading.get(agent) if needs_metadata(ended.request) else None
         if since is None or now - since >= METADATA_WAIT_NS:
@@ -288,7 +308,7 @@ class AwaitingMetadata:
         self.release(event.agent)
 
     def release(self, agent: str) -> None:
-        """Log the results that have waited for this agent's metadata, with what the metadata says, or without it."""
+        """Log the results that have waited for this agent's metadata, whether or not it has arrived."""
         waiting = self._waiting.pop(agent, None)
         if waiting is None:
             return

@@ -1,4 +1,6 @@
-"""Fencing: devices from the configuration, requests in the log, their execution by another node."""
+"""Fencing: reads the devices from the configuration, puts requests into the replicated log, and has another node
+execute them.
+"""
 
 from .machine import Fencer
 

@@ -1,4 +1,6 @@
-"""Fencings that are to be asked for, and the operator's word that a node is off."""
+"""Fencing requests that have yet to be put into the replicated log, their retry backoff, and manual confirmations that
+a node is off.
+"""
 
 from __future__ import annotations
 
@@ -15,15 +17,16 @@ from quorate.model.state.fencings import MANUAL
 from quorate.model.words import in_words
 
 BACKOFF_NS_MAX = 60 * SECOND
-Need = tuple[str, str]  # target; on, down or off
+# The target and its required state: "on", "down" (rebooted or off) or "off" (stays off).
+Need = tuple[str, str]
 
 
 class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """A fencing that is to be asked for. `boot_id`: of the target when the need arose; another one settles it."""
+    """A fencing that is needed but has not been requested in the log yet."""
 
     target: str
     action: str
-    boot_id: str
+    boot_id: str  # The target's boot id when the need arose. A different boot id makes the fencing unnecessary.
     cause: Said
     client: str
     delay_ms: int
@@ -41,27 +44,36 @@ class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def need_of(target: str, action: str, by_operator: bool) -> Need:
-    """The cluster needs a node that has been off, by reboot or off; an operator who says off wants one that stays so."""
+    """Return the state that a request requires of its target.
+
+    The cluster only needs the node to have been down, by reboot or by power-off. An operator who requests "off" needs
+    it to stay off.
+    """
     if action == "on":
         return target, "on"
     return target, "off" if by_operator and action == "off" else "down"
 
 
 def serves(target: str, action: str, need: Need) -> bool:
-    """Whether a fencing that is under way does for a need."""
+    """Return whether a fencing with this target and action satisfies `need`."""
     return target == need[0] and need[1] in {"on": ("on",), "off": ("down", "off")}.get(action, ("down",))
 
 
 def pause_ns(failures: int) -> int:
-    """The pause before the next attempt to fence: 1 s after the first failure, doubled by each further one up to a minute."""
+    """Return the delay before the next fencing attempt: 1 s after the first failure, doubled with each further one, up
+    to a minute.
+    """
     return min(BACKOFF_NS_MAX, SECOND << min(failures - 1, 10)) if failures else 0
 
 
 def confirmation(
     request: protocol.FenceConfirmed, client: str, executor: str, wall: int, state: ReplicatedState, serves: str
 ) -> entries.FenceResult:
-    """The operator's word that a node is off; not taken for one that is here. `serves`: id of the open request that it
-    answers, "" if there is none."""
+    """Return the result entry for an operator's confirmation that a node is off.
+
+    The confirmation is rejected for an unknown node, and for a node whose manager is present. `open_request_id` is the
+    open fencing request that it answers, or "" if there is none.
+    """
     target = request.target
     presence = state.presence(target)
     refused: Said = ""
@@ -86,7 +98,9 @@ def confirmation(
 
 
 def just_done(request: protocol.FenceAsked, wall: int, state: ReplicatedState) -> FenceState | None:
-    """An equal fencing of the same boot that succeeded within the request's tolerance: it need not be done twice."""
+    """Return a fencing with the same target and action that succeeded within the request's tolerance and need not be
+    repeated, or None.
+    """
     if request.tolerance_ms <= 0:
         return None
     for fence in reversed(state.fences.values()):

@@ -1,12 +1,15 @@
-"""The executor's side of fencing: one job for each request that this node was asked to carry out.
+"""Executes fencing requests: this node runs one job for each request that names it as the executor.
 
-Decided here: when the next agent is run, what its end means, when the request is done or has failed. A job goes on only
-while the request is open, this node has the right to fence, and the target has not booted since; this is asked again
-before each agent is run, also after a delay. While this node is between views a job waits. An agent under way is
-never cut short: half a reboot is worse than a whole one.
+This module decides when the next fence agent runs, what its exit status means, and when the request has succeeded or
+failed.
 
-A device takes as many actions at once as it may (`pcmk_action_limit`); what comes beyond that waits here. The device's own
-monitor is not counted: a check that hangs must not hold up a fencing. Virtual devices (`watchdog_fencing`) only let time pass.
+A job continues only while the request is open, this node is permitted to fence, and the target has not rebooted. This
+is checked again before each agent run, also after a delay. While this node is between views (agreed memberships), the
+job waits. A running agent is never interrupted, because half a reboot is worse than a whole one.
+
+A device runs at most `pcmk_action_limit` actions at once; further ones are queued here. The device's own monitor is not
+counted, because a hung monitor must not hold up a fencing. Virtual devices (`watchdog_fencing`) run no agent and only
+wait.
 """
 
 from __future__ import annotations
@@ -52,89 +55,101 @@ from .turns import Turns
 from .wall import WallTime
 from .watchdog_fencing import WATCHDOG_AGENT, Ways, ways
 
-CONTROLLER = "quorate-controller"  # the client of the DC's own requests
-STATUS_OFF = 2  # exit code of a fence agent's `status`
+CONTROLLER = "quorate-controller"  # The client name in the DC's own requests.
+STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 JOB_TIMER = "fencing-job:"
 _STEPS = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
-METADATA_WAIT_NS = 5 * SECOND  # then the agent is taken to be as most are
-LIST_VALID_NS = 60 * SECOND  # how long a device's list of hosts is believed, as Pacemaker
-LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND  # a member that is off has left the view after so many tokens and so long
-LOOK_AGAIN_NS = (
-    10 * SECOND
-)  # while a further attempt waits for its turn, the device is asked so often whether the target is off
-RETRY_SHARE = 0.7  # an action that has used more of its timeout is not tried again, as Pacemaker
+METADATA_WAIT_NS = 5 * SECOND  # After this, the agent is assumed to behave like a typical one.
+LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
+# A member that is off has left the view after this many token timeouts plus this time.
+LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND
+# While a retry waits for its turn, the device is asked at this interval whether the target is off.
+LOOK_AGAIN_NS = 10 * SECOND
+RETRY_SHARE = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
 
 
 class FenceJob(msgspec.Struct):
-    """One request under way. `level`, `step`: where it stands. `agent_key`: of the agent that runs now, "" if none."""
+    """The state of one fencing request that this node is executing."""
 
     request: entries.FenceRequest
     deadline: int
-    acts_at: int  # when its delay is over
+    acts_at: int  # When its fencing delay ends.
     levels: tuple[FenceLevel, ...] = ()
-    level: int = -1
+    level: int = -1  # The index of the current level; -1 before the first.
     steps: list[FenceStep] = msgspec.field(default_factory=list)
-    step: int = 0
+    step: int = 0  # The index of the current step.
     tries: int = 0
     runs: int = 0
-    agent_key: str = ""
-    began: int = 0  # the first try of the step or the question under way: all its tries share one timeout
-    check: Device | None = None  # the agent that runs now only asks this device whether it knows the target
-    questions: int = 0  # to it
+    agent_key: str = ""  # The key of the running agent; "" if none runs.
+    began: int = 0  # When the current step or host check was first tried. All its tries share one timeout.
+    # Set while the running agent only checks whether this device can fence the target.
+    check: Device | None = None
+    questions: int = 0  # The number of tries of that host check.
+    # Devices that are known to be able to fence the target.
     checked: set[str] = msgspec.field(default_factory=set)
     waits_until: int = 0
-    waits_for: set[str] = msgspec.field(default_factory=set)  # agents whose metadata is awaited
-    held: bool = False  # between views
-    passes_at: int = 0  # when the wait of a virtual device is over
-    queued: tuple[Device, str, int] | None = None  # device, action, timeout: waits until the device has room
-    device: str = ""  # on which the agent runs
-    action: str = ""  # which it was given last
-    was_absent: bool = False  # the target, when this began
-    was_off: bool = False  # the device said so before it was asked to switch it off
-    acted: bool = False  # an agent has done something to the target
-    off_by: str = ""  # the device that has just said that the target is off, while it was a member
-    off_at: int = 0  # when it said so
-    told: bool = False  # the result is in the log or on its way; what follows (`on` after `off`) is a courtesy
-    reasons: list[Said] = msgspec.field(default_factory=list)
-    looks: set[str] = msgspec.field(default_factory=set)  # keys of agents that say whether the target's power is off
+    waits_for: set[str] = msgspec.field(default_factory=set)  # Agents whose metadata has not been loaded yet.
+    held: bool = False  # Paused because this node is between views.
+    passes_at: int = 0  # When the wait of a virtual device ends.
+    # The device, action and timeout of a run that waits because of the action limit.
+    queued: tuple[Device, str, int] | None = None
+    device: str = ""  # The device whose agent is running.
+    action: str = ""  # The action of the last agent run.
+    was_absent: bool = False  # The target was absent when the job began.
+    was_off: bool = False  # The device reported the target as off before any power action.
+    acted: bool = False  # An agent has completed an action on the target.
+    # The device that has just reported success, until the target is seen to have left the view.
+    off_by: str = ""
+    off_at: int = 0  # When it reported that.
+    # The result has been submitted or is in the log. Later steps (`on` after `off`) are best effort.
+    told: bool = False
+    reasons: list[Said] = msgspec.field(default_factory=list)  # Why each level so far has failed.
+    # The keys of running `status` probes that check whether the target is already off.
+    looks: set[str] = msgspec.field(default_factory=set)
 
     @property
     def acts(self) -> bool:
-        """An agent is doing something to the target, or has done all. It cannot be called back."""
+        """Whether an agent is acting on the target, or has finished and its result is not submitted yet. That cannot be
+        undone.
+        """
         return not self.told and (bool(self.agent_key) and self.check is None or bool(self.off_by))
 
 
 class FenceExecution:
-    """`results` are what this node has said and the log has not yet taken: said again when lost."""
+    """Runs this node's fencing jobs.
+
+    `results` holds the results that this node has submitted and that are not in the replicated log yet. They are
+    resubmitted if the log loses them.
+    """
 
     def __init__(self, node: str, facts: Mapping[str, AgentFacts], wall: WallTime, token_ms: int) -> None:
         self.node = node
         self._leaves_ns = LEAVES_NS + LEAVES_TOKENS * token_ms * MILLISECOND
         self.jobs: dict[str, FenceJob] = {}
         self.results: dict[str, entries.FenceResult] = {}
-        self.turns: dict[str, Turns] = {}  # by target, of the races that this node has asked to fence in
+        # By target: the turns in the fence races in which this node has requested fencing.
+        self.turns: dict[str, Turns] = {}
         self._facts = facts
         self._wall = wall
-        self._lists: dict[
-            str, tuple[int, frozenset[str], Device]
-        ] = {}  # device -> read at, hosts, as it was configured
-        self._listless: dict[
-            str, Device
-        ] = {}  # have never given a list, as they are configured: asked for a node's status instead
+        # Device id -> (time of the read, hosts, the device's configuration at that time).
+        self._lists: dict[str, tuple[int, frozenset[str], Device]] = {}
+        # Devices that never returned a host list in their current configuration. They are asked for the target's status
+        # instead.
+        self._listless: dict[str, Device] = {}
         self._situation: ev.Situation | None = None
         self._effects: list[fx.Effect] = []
 
     def running(self) -> tuple[str, ...]:
-        """Requests taken on and not yet answered in the log."""
+        """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
         return tuple(sorted({key for key, job in self.jobs.items() if not job.told} | set(self.results)))
 
     def turns_against(self, target: str, boot_id: str) -> Turns | None:
-        """Return this partition's turns if it races against this boot of the target."""
+        """Return this partition's turns if it is in a fence race against this boot of the target."""
         turns = self.turns.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
 
     def begin(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        """The request is committed and names this node."""
+        """Start executing a committed request that names this node as its executor."""
         fence = state.fences.get(request.id)
         if request.id in self.jobs or fence is None or not fence.is_open:
             return []
@@ -167,7 +182,9 @@ class FenceExecution:
         return self._take()
 
     def _be_delayed(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """The agents' metadata is here, or was waited for long enough."""
+        """Wait for the fencing delay, or start the first level if it is over. The agents' metadata has been loaded, or
+        the wait for it has timed out.
+        """
         job.waits_for.clear()
         if now < job.acts_at:
             self._wait(job, min(job.acts_at, now + LOOK_AGAIN_NS) if job.request.attempt > 1 else job.acts_at)
@@ -177,8 +194,11 @@ class FenceExecution:
             self._next_level(job, now, state)
 
     def _look(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """The target of a race has a head start. If its power is off, it shoots at nobody: then there is nothing to wait for. A delay
-        that somebody has chosen is kept."""
+        """Ask the first level's devices whether the target is already off, while this node waits in a fence race.
+
+        A target without power cannot fence this node, so the delay is then unnecessary. A delay that the operator has
+        configured is always kept.
+        """
         is_chosen = options_at(state.cib, self._wall.local).priority_fencing_delay_ms is not None
         is_race = self._situation is not None and not self._situation.exclusive and not is_chosen
         if not is_race or not job.was_absent or job.request.client != CONTROLLER:
@@ -197,7 +217,7 @@ class FenceExecution:
     def _looked(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         job.looks.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
-            job.looks.clear()  # what the others say does not matter any more
+            job.looks.clear()  # The results of the other probes no longer matter.
         elif not job.looks and job.level < 0 and not job.told and now < job.acts_at:
             self._report("notice", "fencing-at-once", job)
             job.was_off = True
@@ -216,7 +236,7 @@ class FenceExecution:
         self._situation = situation
         if not situation.synced:
             for job in self.jobs.values():
-                job.passes_at = 0  # the target may be back meanwhile: what is counted on is counted from the start
+                job.passes_at = 0  # The target may have rejoined in the meantime, so the wait starts over.
             return []
         for key, result in sorted(self.results.items()):
             fence = state.fences.get(key)
@@ -242,7 +262,7 @@ class FenceExecution:
 
     @staticmethod
     def _counts_anew(job: FenceJob) -> bool:
-        """The wait of a virtual device was broken off by a change of view."""
+        """Return whether a view change has interrupted the wait of a virtual device."""
         return (
             0 <= job.level
             and job.step < len(job.steps)
@@ -262,17 +282,17 @@ class FenceExecution:
         return self._take()
 
     def settled(self, result: entries.FenceResult, now: int) -> list[fx.Effect]:
-        """A result took its place in the log, ours or another's."""
+        """End the job for a request whose result is now in the log, whichever node submitted it."""
         self.results.pop(result.id, None)
         job = self.jobs.get(result.id)
         if job is not None and not job.told:
-            job.told = True  # nothing more to say; an agent under way comes to its end
+            job.told = True  # There is nothing left to report. A running agent is allowed to finish.
             if not job.agent_key:
                 self._drop(job)
         return self._take()
 
     def lost(self, result: entries.FenceResult, state: ReplicatedState) -> list[fx.Effect]:
-        """Our result did not get into the log: it is said again, at the latest in the next view."""
+        """Resubmit a result of this node that the log has lost, at the latest in the next view."""
         kept = self.results.get(result.id)
         fence = state.fences.get(result.id)
         if kept is None or fence is None or not fence.is_open:
@@ -332,11 +352,13 @@ class FenceExecution:
         self._report(
             "info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND)
         )
-        job.acts_at += wait_ns  # this wait is not measured as the device's time
+        job.acts_at += wait_ns  # This wait must not be measured as part of the device's time.
         self._wait(job, now + wait_ns)
 
     def _wait_for_turn_ns(self, job: FenceJob, now: int) -> int:
-        """Return how long an order that follows a failed one must wait, so that it does not cross an order of the other partition."""
+        """Return how long to wait after a failed device command, so that the next one does not cross a command of the
+        other partition.
+        """
         request = job.request
         turns = self.turns_against(request.target, request.boot_id)
         is_race = job.was_absent and not job.was_off and request.client == CONTROLLER and request.action != "on"
@@ -359,7 +381,7 @@ class FenceExecution:
         return min(options_at(state.cib, self._wall.local).stonith_timeout_ms, request.timeout_ms)
 
     def _run(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """Run the present step: first its device may have to be asked, then its delay must have passed."""
+        """Run the current step, after the device's host check and the step's delay if there are any."""
         if self._stopped(job, now, state):
             return
         step = job.steps[job.step]
@@ -381,8 +403,9 @@ class FenceExecution:
         return max(1, timeout_ms - (now - job.began) // MILLISECOND) if job.began else timeout_ms
 
     def _let_pass(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
-        """Wait for a virtual device, until the target's promise has expired."""
-        if state.presence(job.request.target) is Presence.JOINING:  # in a moment it is back, and spared
+        """Wait until the target's promise to self-fence has expired."""
+        # It is about to rejoin, and is then not fenced.
+        if state.presence(job.request.target) is Presence.JOINING:
             job.passes_at = 0
             self._wait(job, now + SECOND)
             return
@@ -394,14 +417,17 @@ class FenceExecution:
         over_at = usable.over_at(step.device)
         if not job.passes_at:
             self._report("notice", "fencing-waits", job, device=step.device.id, wait_ms=str(wait_ms))
-        job.passes_at = over_at or now + SECOND  # a member first has to fence itself and leave the view
+        job.passes_at = over_at or now + SECOND  # A member must first self-fence and leave the view.
         if now >= job.passes_at:
             self._step_done(job, now, state)
         else:
             self._wait(job, job.passes_at)
 
     def _knows(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
-        """Whether the device can fence the target; if it must be asked, the answer continues the job."""
+        """Return whether the device is known to be able to fence the target.
+
+        If the result is False, this has either failed the level or started a host check whose result continues the job.
+        """
         question = self._question(device)
         target = job.request.target
         if not question or device.id in job.checked:
@@ -420,7 +446,7 @@ class FenceExecution:
         return False
 
     def _question(self, device: Device) -> str:
-        """What it is asked to know whether it can fence a node; "" if that is known."""
+        """Return the agent action that finds out whether the device can fence a node, or "" if none is needed."""
         asked = questions(device, self._facts.get(device.agent, UNKNOWN_AGENT))
         return asked[-1 if self._listless.get(device.id) == device else 0] if asked else ""
 
@@ -429,8 +455,10 @@ class FenceExecution:
         return known if known is not None and known[2] == device else None
 
     def _without_list(self, job: FenceJob, device: Device, event: ev.AgentExited) -> bool | None:
-        """Whether a device whose list has failed knows the target, by its last list. None: it has never given one, and may be asked for the
-        status."""
+        """Return whether the target is in the last host list of a device whose `list` action has failed.
+
+        Return None if the device never returned a list and can be asked for the target's status instead.
+        """
         last = self._last_list(device)
         if last is not None:
             self._report(
@@ -454,7 +482,8 @@ class FenceExecution:
     def _checked(self, job: FenceJob, device: Device, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         target = job.request.target
         question = job.action
-        if not self._question(device):  # its metadata came meanwhile: there was nothing to ask
+        # The metadata has arrived in the meantime, and shows that no check was needed.
+        if not self._question(device):
             job.questions = job.began = 0
             self._drop(job) if job.told else self._run(job, now, state)
             return
@@ -528,7 +557,7 @@ class FenceExecution:
         return not device.action_limit or busy < device.action_limit
 
     def _make_room(self, now: int, state: ReplicatedState) -> None:
-        """What waits for a device, in the order in which it was asked for."""
+        """Start the queued agent runs whose device is below its action limit, in the order of their requests."""
         for job in list(self.jobs.values()):
             if job.queued is None or job.request.id not in self.jobs or not self._has_room(job.queued[0]):
                 continue
@@ -566,7 +595,7 @@ class FenceExecution:
 
     @staticmethod
     def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
-        """Whether there is time for another try of what has failed."""
+        """Return whether a failed action may be retried within its timeout."""
         used = (now - job.began) / MILLISECOND / max(1, timeout_ms)
         return used < RETRY_SHARE and not event.missing and not event.alive
 
@@ -585,11 +614,15 @@ class FenceExecution:
         self._run(job, now, state)
 
     def _believe(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        """The device says that the target is off. A node that is off leaves the view; one that stays proves the device wrong. A member
-        hears that with the result, and ends itself; who does not hear it is not fenced."""
+        """Submit the result after a device has reported success, once the target has had time to leave the view.
+
+        A node that is off leaves the view, so a target that stays proves the device wrong. If it is an online member,
+        it receives the result and self-fences. Otherwise it would not receive the result, so it is not fenced and the
+        level fails.
+        """
         fence = state.fences.get(job.request.id)
         if self._is_forgotten(job, state) and now < job.deadline:
-            self._wait(job, now + SECOND)  # it is told again
+            self._wait(job, now + SECOND)  # The request is being resubmitted.
             return
         if fence is None or not fence.is_open:
             self._drop(job)
@@ -619,20 +652,28 @@ class FenceExecution:
 
     @staticmethod
     def _is_forgotten(job: FenceJob, state: ReplicatedState) -> bool:
-        """Whether the state does not know of the job's request. This node has met others then, perhaps the target itself, and goes on with
-        their state. The target will be switched off all the same, and who does not know why would have it fenced again."""
+        """Return whether the job's request is missing from the replicated state.
+
+        This happens when this node has merged with other nodes, perhaps the target itself, and adopted their state. The
+        target will be powered off anyway, and nodes that do not know why would fence it again.
+        """
         request = job.request
         return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
 
     def _is_heard(self, job: FenceJob, state: ReplicatedState) -> bool:
-        """Whether the boot that should be over still sends: its manager, or its engine alone. A virtual device has waited for its end, and
-        what takes the disks away leaves it to the node."""
+        """Return whether the boot that should have ended still sends messages, from its manager or only from its
+        messaging engine.
+
+        This is always False for a virtual device, which has already waited for the target to stop, and for a device
+        that only revokes disk access, which leaves the reset to the node.
+        """
         request, situation = job.request, self._situation
         record = state.nodes.get(request.target)
         if request.action == "on" or record is None or record.boot_id != request.boot_id or job.steps[0].device.wait_ms:
             return False
         if not record.id or not ends_at_once(state.cib, job.off_by):
-            return False  # a remote node is in no view, and its host hears of its end in its own time
+            # A remote node is in no view, and its connection host notices the loss in its own time.
+            return False
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
 
@@ -641,7 +682,7 @@ class FenceExecution:
         self._next_level(job, now, state)
 
     def _obstacle(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
-        """Why nothing more may be done for this request; "" if there is nothing in the way."""
+        """Return a keyword that says why the job must not continue, or "" if it may."""
         situation = self._situation
         fence = state.fences.get(job.request.id)
         if fence is None or not fence.is_open:
@@ -659,8 +700,8 @@ class FenceExecution:
         return "timeout" if now > job.deadline else ""
 
     def _stopped(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
-        """Stop or hold the job if it must not go on now."""
-        if job.told:  # only what follows a fencing that is done: power on again
+        """End or pause the job if it must not continue now. Return whether it did so."""
+        if job.told:  # The fencing is done; only the power-on steps remain.
             return False
         if self._situation is None or not self._situation.synced:
             job.held = True
@@ -736,7 +777,7 @@ class FenceExecution:
 
 
 def parse_hosts(output: str) -> frozenset[str]:
-    """The first field of each line of an agent's `list` (name,alias), and the aliases; in small letters."""
+    """Parse the output of an agent's `list` action (name,alias per line) into a set of lowercase names and aliases."""
     found: set[str] = set()
     for line in output.lower().splitlines():
         fields = [part.strip() for part in re.split(r"[,\t]", line.strip())]

@@ -1,8 +1,11 @@
-"""What each node served at the last moment that all are known to share.
+"""Tracks what each node was running in the last state that all members are known to share.
 
-A loss is noticed a token after the cut. In between the log goes on at one side, or at both in different ways, and each would count the
-other's services and its own by a state that the other does not have: both might wait, or both shoot. So each goes by the newest state
-that every member has confirmed. Where the two still differ, it is by what was under way in the moment of the cut.
+A fence race favors the partition that runs more (`race`), so both partitions must compute the same loads. But a split
+is only noticed one token timeout after it happens. Until then the log advances in one partition, or differently in
+both. If each used its own latest state, both might wait or both might fence at once.
+
+Each partition therefore uses the newest state that every member has acknowledged. If the two still differ, it is only
+by what was in flight at the moment of the split.
 """
 
 from __future__ import annotations
@@ -21,20 +24,26 @@ from quorate.model.fencing.devices import service_state, started_resources
 from quorate.model.store import won
 from quorate.model.values import parse_score
 
-STEPS_MAX = 256  # a member that confirms nothing for so long is about to be lost
+STEPS_MAX = 256  # A member that acknowledges nothing for this many load changes is about to be lost.
 
+# The sum of resource priorities, the number of promoted instances, and the number of instances.
 Load = tuple[int, int, int]
 
 
 def load(state: ReplicatedState, node: str, *, with_won: bool = False) -> Load:
-    """Priorities, promoted instances and instances of what runs there, and on the remote and guest nodes that it is connected to."""
+    """Return the load of the resources that run on a node, and on the remote and guest nodes that it is connected to.
+
+    With `with_won`, the result includes `won_load`.
+    """
     counted = _Counted(state.cib, node)
     own = _sum([counted.load, won_load(state.cib, node)]) if with_won else counted.load
     return _sum([own, *(_Counted(state.cib, name).load for name in remote_names(state.cib) if name in counted)])
 
 
 def won_load(cib: Cib, node: str) -> Load:
-    """What the node has won in the store of two nodes: a primary that no agent of the cluster runs, such as Patroni's."""
+    """Return the load of what the node has won in the two-node key-value store: a primary that no cluster agent runs,
+    such as Patroni's.
+    """
     found = won.read(known_attribute(cib, node, won.ATTRIBUTE))
     return (0, found.keys, found.claims)
 
@@ -45,7 +54,9 @@ def _sum(loads: Iterable[Load]) -> Load:
 
 
 def resource_priority(cib: Cib, instance: str) -> int:
-    """The meta attribute `priority` of a primitive or of what it is in; 0 if it has none."""
+    """Return the `priority` meta attribute of a primitive or of its enclosing group, clone or bundle; 0 if there is
+    none.
+    """
     element = cib.find_id(instance.partition(":")[0])
     while element is not None and element.tag in ("primitive", "group", "clone", "master", "bundle"):
         pair = element.find("meta_attributes/nvpair[@name='priority']")
@@ -57,14 +68,16 @@ def resource_priority(cib: Cib, instance: str) -> int:
 
 
 class _Step(msgspec.Struct, frozen=True):
-    """What the nodes serve since the entry of this number."""
+    """The load of each node from log entry `index` on."""
 
     index: int
     loads: Mapping[str, Load]
 
 
 class _Counted:
-    """The load of one node, resource by resource: an entry is about one of them, and only that one is counted anew."""
+    """The load of one node, kept per resource, so that a log entry about one resource needs only that one to be
+    recounted.
+    """
 
     def __init__(self, cib: Cib, node: str) -> None:
         self._node = node
@@ -89,7 +102,7 @@ class _Counted:
         self.load = (priorities + share[0] - before[0], promoted + share[1] - before[1], count + share[2] - before[2])
 
 
-_SAYS_NOTHING = (  # entries after which every node runs what it ran
+_SAYS_NOTHING = (  # Entries that do not change what any node runs.
     entries.AttributeUpdate,
     entries.ActionCancel,
     entries.FenceRequest,
@@ -105,40 +118,41 @@ _SAYS_NOTHING = (  # entries after which every node runs what it ran
 
 
 class LastOwners:
-    """Keeps what each node served at the last moment that all members are known to share. `shared`: what the nodes served when a member was
-    lost; None while nobody has been, or a node has come since. `parted`: ids of those who were lost then. `met`: ids of all who have been
-    in a view with this node since its manager began."""
+    """Keeps the load of each node in the last state that all members are known to share."""
 
     def __init__(self) -> None:
+        # The loads when a member was lost; None if none was lost, or a node has joined since.
         self.shared: Mapping[str, Load] | None = None
-        self.parted: frozenset[int] = frozenset()
+        self.parted: frozenset[int] = frozenset()  # The ids of the members that were lost then.
+        # The ids of all nodes that have shared a view (membership) with this manager process.
         self.met: frozenset[int] = frozenset()
-        self.has_earlier_release = (
-            False  # the last shared view had a member whose fencing delay leaves no room for retries
-        )
+        # The last shared view had a member of an older release, whose fencing delay leaves no time for retries.
+        self.has_earlier_release = False
         self._members: frozenset[int] = frozenset()
         self._steps: deque[_Step] = deque(maxlen=STEPS_MAX)
         self._seen: tuple[int, ...] = ()
         self._counted: dict[str, _Counted] = {}
-        self._counted_at = 0  # `configuration_changes` of the document
-        self._heard: set[str] | None = (
-            None  # resources that applied entries were about since `note`; None: nothing was heard
-        )
+        self._counted_at = 0  # The CIB's `configuration_changes` when the loads were counted.
+        # The resources in the entries applied since the last `record_loads`; None if no entry was reported.
+        self._heard: set[str] | None = None
 
     def applied(self, entry: entries.Entry) -> None:
-        """What can be different at the next `note`."""
+        """Note what an entry may have changed, for the next `record_loads`."""
         if not self._counted:
-            return  # nobody notes, or all is counted then
+            return  # Either loads are not being recorded, or everything will be recounted anyway.
         if self._heard is None:
             self._heard = set()
         if isinstance(entry, (entries.ActionRequest, entries.ActionResult)):
-            self._heard.add(entry.resource)  # on any node: a migration is about two
+            self._heard.add(entry.resource)  # Recount it on all nodes: a migration involves two.
         elif not isinstance(entry, _SAYS_NOTHING):
             self._counted.clear()
 
     def note(self, index: int, state: ReplicatedState, *, with_won: bool = True) -> None:
-        """Record what each node serves after entry `index` of the view. Where nobody has said what has changed, all is counted. `with_won`:
-        all members count what the nodes have won in the store."""
+        """Record the load of each node after entry `index` of the view.
+
+        Everything is recounted unless `on_entry_applied` has reported what changed. `with_won` is true if all members
+        include `won_load`.
+        """
         version = state.cib.version
         seen = (version.admin_epoch, version.epoch, version.num_updates)
         if self._steps and seen == self._seen:
@@ -167,14 +181,16 @@ class LastOwners:
         return loads
 
     def leave_view(self, all_have: Callable[[int], bool]) -> None:
-        """The view has ended. `all_have`: whether every member has confirmed that entry of it."""
+        """Keep only the newest loads that all members share, when the view ends. `all_have` returns whether every
+        member has acknowledged an entry.
+        """
         while len(self._steps) > 1 and all_have(self._steps[1].index):
             self._steps.popleft()
         while len(self._steps) > 1:
             self._steps.pop()
 
     def enter_view(self, members: Collection[int]) -> None:
-        """Begin a new view; if a member was lost, keep what the nodes served before. It is called after `leave_view`."""
+        """Begin a new view. If a member was lost, keep the loads from before in `shared`. Call this after `leave_view`."""
         if self._members - set(members):
             self.parted = self._members - set(members)
             self.shared = self._steps[0].loads if self._steps else None

@@ -1,16 +1,18 @@
-"""Fencing on one node: asks for it (as the DC, or for an operator), sees it through, and carries out what it is asked
-to.
+"""The fencing state machine of one node: it requests fencing (as DC or for an operator), tracks the requests, and
+executes those assigned to it.
 
-Decided here: when a request is put into the log, when one that is open anyway serves as well, how long to wait before
-the next attempt, when a request whose executor is gone counts as of unknown outcome. Who is fenced and why is decided
-by the scheduler and the operator; devices and steps are in `plan`, their execution in `execution`.
+This module decides when a request is put into the replicated log, when an open request makes a new one unnecessary, how
+long to wait before a retry, and when a request whose executor is gone has an unknown outcome. The scheduler and the
+operator decide which node is fenced and why. `plan` chooses the devices and steps, and `execution` runs them.
 
-An order to a power switch cannot be called back. It may strike a target that has booted meanwhile: that one boots again, and need not be
-fenced for it (`race`).
+A command to a fence device cannot be revoked, so it may hit a target that has rebooted in the meantime. That node boots
+again and need not be fenced for this (`race`).
 
-What is owed is never given up: each failure doubles the pause (1 s to 60 s), and only success, a newer boot of the
-target or the operator's word ends it. A request names the target's boot id, so that a node that has booted since is
-not shot for what it owed before. Source: the project's rules of the log 4 and 8.
+A needed fencing is never given up. Each failure doubles the backoff (1 s to 60 s), and only success, a newer boot of
+the target or an operator's confirmation ends the retries. A request names the target's boot id, so that a node that has
+since rebooted is not fenced because of its earlier boot.
+
+Source: the project's rules of the log 4 and 8.
 """
 
 from __future__ import annotations
@@ -52,10 +54,10 @@ from .takeover import Takeovers
 from .wall import WallTime
 from .watchdog_fencing import counts_on_target, ways
 
-LOST_RETRY_NS = 200 * MILLISECOND
-GUARD_MARGIN_NS = 30 * SECOND  # beyond a request's own time, before its outcome counts as unknown
+LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
+GUARD_MARGIN_NS = 30 * SECOND  # A request's outcome counts as unknown this long after its own timeout.
 WANTS_MAX = 1_000
-WORD_NS = 20 * SECOND  # for so long an operator's word that was lost is said again
+WORD_NS = 20 * SECOND  # An operator's confirmation that the log lost is resubmitted for this long.
 
 WANT_TIMER = "fencing-want"
 GUARD_TIMER = "fencing-guard"
@@ -63,8 +65,13 @@ WORD_TIMER = "fencing-word"
 
 
 class Fencer(ManagerPart):
-    """Asks for fencings and carries them out, on every node. `want`, `want_only` and `release` are for the controller of the DC, `asked`
-    for an operator's request on any node. The keys of its agents' runs begin with "fence:"; it passes over the ends of other agents."""
+    """Requests and executes fencing. Every node has one.
+
+    The DC's controller calls `request_fencing`, `retain_only` and `drop_cluster_requests`. `on_operator_request` is
+    called on any node.
+
+    The keys of its agent runs begin with "fence:"; it ignores the exits of other agents.
+    """
 
     EVENTS = (
         ev.Started,
@@ -84,53 +91,58 @@ class Fencer(ManagerPart):
         self.node = node
         self.token_ms = token_ms
         self.last_owners = LastOwners()
-        self._facts: dict[str, AgentFacts] = {}  # by agent
+        self._facts: dict[str, AgentFacts] = {}  # By agent name.
         self._metadata_asked: set[str] = set()
         self._wall = WallTime()
         self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
         self._situation: ev.Situation | None = None
         self._incarnation = 0
         self._number = 0
+        # Fencings that are needed and have not been submitted to the log.
         self._wants: dict[Need, DueRequest] = {}
-        self._sent: dict[str, DueRequest] = {}  # request id -> want, given to the log and not yet applied
-        self._asked: dict[
-            str, DueRequest
-        ] = {}  # what operators asked for, by the request that serves it, until answered
-        self._absent: tuple[str, ...] = ()  # as the last synchronised situation told
-        self._failures: dict[
-            tuple[str, str, bool], tuple[int, int]
-        ] = {}  # target, boot id, is `on` -> failures, ns of the last
+        self._sent: dict[str, DueRequest] = {}  # By request id: submitted to the log, but not applied yet.
+        # Operators' requests that have no result yet, by the id of the logged request that satisfies them.
+        self._asked: dict[str, DueRequest] = {}
+        self._absent: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
+        # (target, boot id, whether the action is `on`) -> (number of failures, time of the last one in ns).
+        self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}
         self._open_since: dict[str, int] = {}
         self._late = LateOrders(token_ms)
-        self._given_up: set[str] = set()  # requests whose unknown outcome this node has put into the log
-        self._words: dict[str, tuple[entries.FenceResult, int]] = {}  # operators' words on their way, and until when
-        self._postponed: set[tuple[str, str]] = set()  # (target, boot id) whose postponement has been told
+        self._given_up: set[str] = set()  # Requests for which this node has submitted an unknown outcome.
+        # Operators' confirmations in flight, each with its retry deadline.
+        self._words: dict[str, tuple[entries.FenceResult, int]] = {}
+        # (target, boot id) pairs whose postponement has been logged.
+        self._postponed: set[tuple[str, str]] = set()
         self._links = OwnLinks(node, token_ms)
         self.takeovers = Takeovers(node)
-        self._liars: dict[str, str] = {}  # as they were last told
+        self._liars: dict[str, str] = {}  # The distrusted devices, as last reported.
         self._configuration_at = -1
-        self._agents: frozenset[str] = frozenset()  # of the devices, as of then
+        self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_at`.
         self._effects: list[fx.Effect] = []
 
     def running(self) -> tuple[str, ...]:
-        """Ids of the requests that this node has taken on and not yet answered in the log."""
+        """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
         return self._execution.running()
 
     def devices(self, state: ReplicatedState, target: str | None = None) -> tuple[str, ...]:
-        """Ids of the enabled devices; with `target` those that may fence it, in the order in which they are tried."""
+        """Return the ids of the enabled devices. With `target`, return those that may fence it, in the order in which
+        they are tried.
+        """
         if target is None:
             return tuple(device.id for device in read_devices(state.cib))
         found = [device.id for level in self._levels(target, state) for device in level.devices]
         return tuple(dict.fromkeys(found))
 
     def attempt(self, target: str, state: ReplicatedState) -> tuple[str, ...]:
-        """The devices of a fencing of a lost node that is under way, in the order in which they are tried."""
+        """Return the devices of the open request to fence a lost node, in the order in which they are tried."""
         fence = self._open((target, "down"), state)
         return () if fence is None else fence.request.devices
 
     def failed(self, target: str, state: ReplicatedState) -> tuple[Said, Said] | None:
-        """(cause, reason) of the last try to fence the target in this boot of it, if that has failed. Where nobody could be asked to try,
-        only the DC knows."""
+        """Return (cause, reason) of the last attempt to fence the target's current boot, or None if that did not fail.
+
+        If no node could be asked to make the attempt, only the DC knows of the failure.
+        """
         boot_id = state.boot_ids.get(target, "")
         for fence in reversed(state.fences.values()):
             request, result = fence.request, fence.result
@@ -153,7 +165,9 @@ class Fencer(ManagerPart):
         return levels_for(state.cib, target, self._facts, usable, action=action, doubted=doubted_for(state, target))
 
     def pursues(self, target: str, action: str, state: ReplicatedState) -> bool:
-        """Whether what an operator asked for will still come to a result in the log, or to another attempt from here."""
+        """Return whether an operator's request will still lead to a result in the log, or to another attempt from this
+        node.
+        """
         need = need_of(target, action, True)
         if need in self._wants or self._open(need, state) is not None:
             return True
@@ -162,8 +176,11 @@ class Fencer(ManagerPart):
         return any(want.serves(need) and (want.action == "on" or want.boot_id == boot_id) for want in wants)
 
     def withdraw(self, target: str, action: str) -> bool:
-        """Nobody waits any more for what an operator has asked for. Whether it had not been begun: then it never will be. What the cluster
-        itself wants of the same target stays."""
+        """Withdraw an operator's request that no client waits for any more.
+
+        Return True if it had not been submitted yet; it then never will be. The cluster's own request for the same
+        target stays.
+        """
         need = need_of(target, action, True)
         is_operators = need in self._wants and self._wants[need].by_operator
         if is_operators:
@@ -171,7 +188,9 @@ class Fencer(ManagerPart):
         return is_operators
 
     def is_final(self, result: entries.FenceResult) -> bool:
-        """Whether a failed result is the last word for the operator who asked: all but one that was never begun."""
+        """Return whether a failed result is final for the operator who asked. Only a request that never began is tried
+        again.
+        """
         return result.id not in self._asked or not result.void
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
@@ -187,7 +206,8 @@ class Fencer(ManagerPart):
             case ev.Applied():
                 if isinstance(event.entry, entries.FenceResult):
                     self._words.pop(event.entry.id, None)
-                if not (event.rc and isinstance(event.entry, entries.FenceResult)):  # a refused word settles nothing
+                # A rejected confirmation changes nothing.
+                if not (event.rc and isinstance(event.entry, entries.FenceResult)):
                     self._applied(event.entry, now, state)
             case ev.Committed():
                 if isinstance(event.entry, entries.FenceRequest):
@@ -222,9 +242,8 @@ class Fencer(ManagerPart):
         if not situation.synced:
             return
         boot_ids = dict(situation.boot_ids)
-        returned = {*self._absent} & {
-            *situation.online
-        }  # if it is lost again, its fencing begins anew, without a pause
+        # If a returned node is lost again, its fencing starts over without backoff.
+        returned = {*self._absent} & {*situation.online}
         self._absent = situation.absent
         for owed in [key for key in self._failures if key[0] in returned or boot_ids.get(key[0], key[1]) != key[1]]:
             del self._failures[owed]
@@ -259,19 +278,24 @@ class Fencer(ManagerPart):
         if request.executor == self.node:
             self._effects += self._execution.begin(request, now, state)
         elif request.target == self.node and request.action != "on" and counts_on_target(state.cib, request.devices):
-            if request.boot_id == state.boot_ids.get(self.node, ""):  # the others count on our end
+            # The other nodes rely on this node to self-fence.
+            if request.boot_id == state.boot_ids.get(self.node, ""):
                 self._report("critical", "self-fencing", cause=request.cause, by=request.executor)
                 how = "off" if request.action == "off" else "reboot"
                 self._effects.append(fx.StopNode(how=how, cause=f"to be fenced, by its own end: {request.cause}"))
 
     def _obey(self, result: entries.FenceResult, state: ReplicatedState) -> None:
-        """Take this node down if it hears that it has been fenced: its device, or the person who confirmed it, was wrong. The others count
-        on its being down, so it goes down at once. (`fence-reaction` knows no milder way: a stack that merely stops would leave the
-        services beside those that are being started elsewhere.)"""
+        """Self-fence if a result says that this node has been fenced: the device, or the operator who confirmed it, was
+        wrong.
+
+        The other nodes rely on this node being down, so it goes down at once. `fence-reaction` offers no milder option,
+        because merely stopping the cluster stack would leave the services running while they are started elsewhere.
+        """
         if result.target != self.node or not result.confirmed or result.void or result.action == "on":
             return
         if result.boot_id != state.boot_ids.get(self.node, "") or result.device == LAPSE:
-            return  # of an earlier boot: it is true; or it was said only that this node has stopped
+            # The result is true: it concerns an earlier boot, or only says that this node's services have stopped.
+            return
         how = "off" if result.action == "off" and not result.by_hand else "reboot"
         self._report(
             "critical",
@@ -295,7 +319,8 @@ class Fencer(ManagerPart):
         self._given_up.discard(result.id)
         asked = self._asked.pop(result.id, None)
         if asked is not None and result.void and state.boot_ids.get(asked.target, "") == asked.boot_id:
-            self._keep(msgspec.structs.replace(asked, id=""), now)  # nothing was done, and its target is what it was
+            # Nothing was done, and the target has not rebooted.
+            self._keep(msgspec.structs.replace(asked, id=""), now)
         owed = (result.target, result.boot_id, result.action == "on")
         if result.confirmed:
             self._failures.pop(owed, None)
@@ -326,8 +351,10 @@ class Fencer(ManagerPart):
             self._effects.append(fx.SetTimer(name=WANT_TIMER, at=now))
 
     def _tell_liars(self, state: ReplicatedState) -> None:
-        """Report the devices whose confirmation has newly been refuted. Every node does so: each keeps a record of its own of what fencing
-        can do."""
+        """Report the devices whose success report has newly been refuted.
+
+        Every node does this, because each keeps its own record of how well fencing works.
+        """
         known, self._liars = self._liars, liars(state)
         for device, target in sorted(self._liars.items()):
             if known.get(device) != target:
@@ -337,7 +364,7 @@ class Fencer(ManagerPart):
         entry = event.entry
         if isinstance(entry, entries.FenceRequest):
             want = self._sent.pop(entry.id, None)
-            self._asked.pop(entry.id, None)  # known again by the request that serves it then
+            self._asked.pop(entry.id, None)  # It is tracked again under the id of the request that replaces it.
             if want is not None and want.need not in self._wants:
                 self._keep(want, now + LOST_RETRY_NS)
         elif isinstance(entry, entries.FenceResult):
@@ -345,7 +372,7 @@ class Fencer(ManagerPart):
                 self._given_up.discard(entry.id)
                 self._set_guard(now, state, at=now + LOST_RETRY_NS)
             elif entry.by_hand:
-                if event.cause not in NO_ROOM:  # it was on its way: the log keeps it until it may be sent
+                if event.cause not in NO_ROOM:  # It was in flight. The log queues it until it can be sent.
                     self._effects.append(fx.Log(entry=entry))
                 elif entry.id in self._words:
                     self._effects.append(fx.SetTimer(name=WORD_TIMER, at=now + LOST_RETRY_NS))
@@ -365,7 +392,7 @@ class Fencer(ManagerPart):
             self._effects += self._links.settle(self._situation, now, state)
 
     def _say_again(self, now: int, state: ReplicatedState) -> None:
-        """Operators' words that were lost: again, not for ever, and not for a node that has booted since."""
+        """Resubmit lost operator confirmations, unless their deadline has passed or the node has rebooted since."""
         for key, (word, until) in sorted(self._words.items()):
             if now >= until or state.boot_ids.get(word.target, "") != word.boot_id:
                 del self._words[key]
@@ -377,8 +404,11 @@ class Fencer(ManagerPart):
     def want(
         self, target: str, action: str, *, cause: Said, delay_ms: int, timeout_ms: int, now: int, state: ReplicatedState
     ) -> list[fx.Effect]:
-        """The DC's graph asks for it: at once, after the pause that earlier failures demand, or not anew when a
-        request for the same need is open. Its end is an `Applied(FenceResult)` for the target."""
+        """Request a fencing for the DC's transition graph.
+
+        The request is submitted at once, or after the backoff for earlier failures. It is not submitted if an open
+        request satisfies the same need. The outcome arrives as an `Applied(FenceResult)` for the target.
+        """
         boot_id = state.boot_ids.get(target, "")
         count, last = self._failures.get((target, boot_id, action == "on"), (0, 0))
         turns = self._execution.turns_against(target, boot_id) if action != "on" else None
@@ -398,13 +428,15 @@ class Fencer(ManagerPart):
         return effects
 
     def want_only(self, needs: Sequence[tuple[str, str]]) -> list[fx.Effect]:
-        """A new graph: what it does not ask for is wanted no longer (requests that are open come to their end)."""
+        """Drop the cluster's due requests that a new transition graph does not contain. Requests that are already open
+        run to completion.
+        """
         kept = {need_of(target, action, False) for target, action in needs}
         self._wants = {need: want for need, want in self._wants.items() if want.by_operator or need in kept}
         return []
 
     def release(self) -> None:
-        """Drop the wanted fencings that no operator has asked for, because this node is not the DC any more."""
+        """Drop the due requests that do not come from an operator, because this node is no longer the DC."""
         self._wants = {need: want for need, want in self._wants.items() if want.by_operator}
 
     def asked(
@@ -415,7 +447,9 @@ class Fencer(ManagerPart):
         state: ReplicatedState,
         wall: int,
     ) -> list[fx.Effect]:
-        """An operator's request. The answer is the `FenceResult` for its target that gets into the log."""
+        """Handle an operator's request or confirmation. The reply is the `FenceResult` for its target that reaches the
+        log.
+        """
         self._wall.set(wall, now)
         client = request.client or user or "operator"
         if isinstance(request, protocol.FenceConfirmed):
@@ -451,19 +485,19 @@ class Fencer(ManagerPart):
             self._effects.append(fx.SetTimer(name=WANT_TIMER, at=not_before))
 
     def _pursue(self, now: int, state: ReplicatedState) -> None:
-        """Put into the log what is due."""
+        """Submit the requests that are due to the log, and set the timer for the rest."""
         situation = self._situation
         if situation is None or not situation.synced:
             return
         later: list[int] = []
         for need, want in sorted(self._wants.items()):
             if self._open(need, state) is not None or any(sent.serves(need) for sent in self._sent.values()):
-                del self._wants[need]  # that one serves as well
+                del self._wants[need]  # The other request satisfies this need too.
                 continue
             if need[1] == "off" and self._open((want.target, "down"), state) is not None:
-                continue  # what would power it on again comes to its end first
+                continue  # Let the open request finish first: it would power the node on again.
             if want.action != "on" and state.boot_ids.get(want.target, "") != want.boot_id:
-                del self._wants[need]  # it has booted since: nothing is owed
+                del self._wants[need]  # The target has rebooted, so no fencing is needed.
                 continue
             if now < want.not_before:
                 later.append(want.not_before)
@@ -472,16 +506,16 @@ class Fencer(ManagerPart):
                 self._put(want, want.target, (), 1, now)
                 continue
             if not situation.rights.fence and not want.by_operator:
-                continue  # a change of the situation brings us here again
+                continue  # This is checked again when the situation changes.
             if waits.holds_back_request(want.target, situation.postponed, by_operator=want.by_operator):
                 self._tell_postponed(want)
-                continue  # and so does the end of the postponement
+                continue  # This is checked again when the postponement ends.
             if not want.by_operator and want.action != "on":
                 until = struck_by(want.target, want.boot_id, state, self._open_since, now)
                 until = until or self._late.back_by(want.target, want.boot_id, now)
                 if now < until:
                     self._tell_postponed(want)
-                    later.append(until)  # or the end of that order brings us here again
+                    later.append(until)  # It is also checked again when the late order ends.
                     continue
             self._request(want, now, state, situation)
             if need in self._wants:
@@ -512,10 +546,12 @@ class Fencer(ManagerPart):
         busy = occupied(want.target, want.boot_id, state)
         executor = executor_of([name for name in spared if name not in busy]) or executor_of(spared)
         if executor is None and executor_of(situation.online) is not None:
-            self._keep(want, now + SECOND)  # who could do it is about to be fenced itself: one after the other
+            # The only possible executor is about to be fenced itself, so wait for that.
+            self._keep(want, now + SECOND)
             return
         if executor is None and want.by_operator:
-            executor, levels = self.node, ()  # to be refused there, for the record and the answer
+            # Execution will fail here, which gives a history entry and a reply.
+            executor, levels = self.node, ()
         if executor is None:
             self._failures[owed] = (attempt, now)
             self._keep(want, now + pause_ns(attempt))
@@ -531,9 +567,14 @@ class Fencer(ManagerPart):
     def _with_head_start(
         self, want: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
     ) -> DueRequest:
-        """Where the other side may be about to fence us, the one that should not win waits. This alone decides then: a graph gives
-        `priority-fencing-delay` by another sum, so both might wait, and both shoot."""
-        if want.by_operator or want.action == "on" or want.target in remote_names(state.cib):  # those shoot at nobody
+        """Return the request with its fencing delay: if the other partition may be about to fence this one, the one
+        that should lose waits.
+
+        This replaces the delay from the transition graph. The graph computes `priority-fencing-delay` from a different
+        sum, so both partitions might wait and then fence each other.
+        """
+        # A remote node fences no one.
+        if want.by_operator or want.action == "on" or want.target in remote_names(state.cib):
             return want
         faulty, options = self._links.faulty(now, state), self._options(state)
         devices = read_devices(state.cib)
@@ -548,9 +589,8 @@ class Fencer(ManagerPart):
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
             self._execution.turns[want.target] = position.turns(want.boot_id, now, is_first_attempt=attempt == 1)
-            delay_ms = position.first_delay_ms + (
-                2 * position.delay_ms if attempt > 1 else 0
-            )  # another node has had the first turn
+            # If this is a retry, another node has had the first turn.
+            delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)
         if delay_ms == want.delay_ms:
             return want
         if delay_ms:
@@ -565,9 +605,8 @@ class Fencer(ManagerPart):
             if want.action != "on" and not want.by_operator
             else None
         )
-        turns_ms = (
-            2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0
-        )  # each further level may wait for a turn
+        # Each further level may have to wait for a turn.
+        turns_ms = 2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0
         request = entries.FenceRequest(
             id=want.id or self._new_id(),
             target=want.target,
@@ -606,7 +645,7 @@ class Fencer(ManagerPart):
 
     @staticmethod
     def _open(need: Need, state: ReplicatedState) -> FenceState | None:
-        """An open request that serves the need."""
+        """Return an open request that satisfies the need, or None."""
         for fence in state.fences.values():
             request = fence.request
             if not fence.is_open or not serves(request.target, request.action, need):
@@ -616,20 +655,23 @@ class Fencer(ManagerPart):
         return None
 
     def _ask_again(self, now: int, state: ReplicatedState) -> None:
-        """An operator's request that a change of view made void before it was begun is asked for anew."""
+        """Retry the operators' requests that a membership change voided before they began."""
         for key, want in sorted(self._asked.items()):
             fence = state.fences.get(key)
             if key in self._sent or (fence is not None and fence.result is None):
-                continue  # on its way
+                continue  # It is still in flight.
             del self._asked[key]
             if fence is None or fence.result is None:
-                continue  # forgotten with the state of another partition: what was done is not known, so not done twice
+                # It was lost in a merge with another partition. Its outcome is unknown, so it is not repeated.
+                continue
             if fence.result.void and state.boot_ids.get(want.target, "") == want.boot_id:
                 self._keep(msgspec.structs.replace(want, id=""), now)
 
     def _guard(self, now: int, state: ReplicatedState) -> None:
-        """A request whose executor is gone, or that never came to its end, has an unknown outcome: it must not be
-        counted on, and the need stays."""
+        """On the DC, submit an unknown outcome for each request whose executor is gone or whose deadline has passed.
+
+        Such a request must not be relied on, and the fencing is still needed.
+        """
         situation = self._situation
         if situation is None or not situation.synced or situation.dc != self.node:
             return
@@ -678,13 +720,14 @@ class Fencer(ManagerPart):
         )
 
     def _learn_agents(self, state: ReplicatedState) -> None:
-        """Metadata of the devices' agents, once for each configuration, long before it is needed."""
+        """Load the metadata of the devices' agents once per configuration, long before it is needed."""
         at = state.cib.configuration_changes
         if at == self._configuration_at:
             return
         self._configuration_at = at
         known, self._agents = self._agents, agents(state.cib)
-        for agent in sorted(self._agents - known):  # one that cannot tell is asked again when it is needed
+        # An agent whose metadata fails to load is asked again when it is needed.
+        for agent in sorted(self._agents - known):
             if agent not in self._facts and agent not in self._metadata_asked:
                 self._metadata_asked.add(agent)
                 self._effects.append(fx.LoadMetadata(agent=f"stonith:{agent}"))

@@ -1,8 +1,8 @@
-"""How a node is fenced: the devices that may do it, level by level, the steps of each, and why they have failed.
+"""Plans a fencing: the devices for each level, the steps of each level, and the messages that explain a failure.
 
-Decided here: which devices are tried in which order, when a reboot is made of off and on, how long each step and the
-whole may take, the delays, and which node runs it. All are pure functions of the replicated state and the request, so
-that every node comes to the same plan.
+This module decides which devices are tried in which order, when a reboot is split into off and on, the timeouts of each
+step and of the whole request, the delays, and which node executes the request. All are pure functions of the replicated
+state and the request, so every node computes the same plan.
 """
 
 from __future__ import annotations
@@ -34,23 +34,23 @@ from quorate.model.sentences import Said, Sentence, say, with_texts
 
 from .watchdog_fencing import NO_WAYS, WATCHDOG, WATCHDOG_AGENT, Ways, with_watchdogs
 
-WAIT_MARGIN_MS = 1_000  # for the timer of a virtual device
+WAIT_MARGIN_MS = 1_000  # The margin for the timer of a virtual device.
 _QUESTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status",)}
 
 
 class FenceStep(msgspec.Struct, frozen=True, kw_only=True):
-    """One run of one agent. `essential`: the level fails without it (`on` after `off` is not)."""
+    """One run of one fence agent."""
 
     device: Device
     action: str
     timeout_ms: int
     tries: int
     delay_ms: int
-    essential: bool = True
+    essential: bool = True  # The level fails if this step fails. That is not so for `on` after `off`.
 
 
 class FenceLevel(msgspec.Struct, frozen=True, kw_only=True):
-    """Devices of which all must succeed."""
+    """A fencing level: devices that must all succeed."""
 
     devices: tuple[Device, ...]
 
@@ -64,18 +64,22 @@ def levels_for(
     action: str = "off",
     doubted: Collection[str] = (),
 ) -> tuple[FenceLevel, ...]:
-    """Levels in the order in which they are tried; without a topology each fitting device is a level of its own.
+    """Return the fencing levels in the order in which they are tried. Without a topology, each suitable device is its
+    own level.
 
-    A device whose host list is static must have the target in it, also in a level of the topology; of the others it is known
-    only when they are asked, so those come after all that are certain. Where devices must let a node in (unfencing), `on` is
-    done by all of these and by no others. Devices that would confirm what nobody does are no level of their own (`proof`).
-    Neither are those whose word is `doubted`. The watchdog is used where a level names it and where there is no other way;
-    a lapsed right comes after everything else."""
+    * A device with a static host list must list the target, also within a topology level. Whether other devices can
+      fence it is only known once they are asked, so they come after all certain ones.
+    * If some devices require unfencing, `on` is run on all of those and on no others.
+    * Devices whose success would not prove that the node is stopped do not form a level on their own (`proof`). Neither
+      do `distrusted` devices.
+    * The watchdog is used if a level names it, or if there is no other way.
+    * Waiting for the target's self-fencing promise to expire comes last.
+    """
     configured_devices = read_devices(cib)
     devices = with_watchdogs({device.id: device for device in configured_devices}, ways)
     lapse, watchdog = ways.lapse(), ways.watchdog()
     if any(device.agent == WATCHDOG_AGENT for device in configured_devices):
-        watchdog = None  # who has one is said there
+        watchdog = None  # The configured watchdog device says which nodes have one.
     last = (FenceLevel(devices=(lapse,)),) if lapse is not None else ()
     if watchdog is not None:
         devices.setdefault(WATCHDOG, watchdog)
@@ -101,7 +105,8 @@ def levels_for(
     perhaps: list[FenceLevel] = []
     for device in fitting.values():
         if device.id == WATCHDOG and device.wait_ms and not device.hosts:
-            continue  # the one without a resource: only where there is no other way
+            # The implicit watchdog device, which has no resource, is used only if there is no other way.
+            continue
         if not counts((device,)):
             continue
         check = device.host_check(facts.get(device.agent, UNKNOWN_AGENT))
@@ -114,7 +119,10 @@ def levels_for(
 def steps_of(
     level: FenceLevel, action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
 ) -> list[FenceStep]:
-    """The steps of one level. A reboot by several devices, or by one that cannot, is off (all), then on (all)."""
+    """Return the steps of one level.
+
+    A reboot with several devices, or with one that cannot reboot, becomes `off` on all devices and then `on` on all.
+    """
     delays = {device.id: delay_ms(device, target, request) for device in level.devices}
 
     def step(device: Device, what: str, *, delayed: bool, essential: bool = True) -> FenceStep:
@@ -140,15 +148,18 @@ def steps_of(
 
 
 def questions(device: Device, facts: AgentFacts) -> tuple[str, ...]:
-    """What a device is asked, to know whether it can fence a node: the second where the first never got an answer, as Pacemaker does
-    unless pcmk_host_check=dynamic-list is given."""
+    """Return the agent actions that find out whether a device can fence a node.
+
+    The second action is the fallback if the first has never succeeded. Pacemaker does the same, unless
+    pcmk_host_check=dynamic-list is set.
+    """
     asked = _QUESTIONS.get(device.host_check(facts), ())
     has_second = asked == ("list",) and "pcmk_host_check" not in device.options and facts.supports("status")
     return (*asked, "status") if has_second else asked
 
 
 def delay_ms(device: Device, target: str, request: str) -> int:
-    """The device's delay for this request: its base and a part up to its maximum that the request's id decides."""
+    """Return the device's delay for this request: between its base and its maximum, chosen by a hash of the request id."""
     least, most = device.delay_bounds_ms(target)
     if most <= least:
         return least
@@ -164,7 +175,7 @@ def total_timeout_ms(
     timeout_ms: int,
     facts: Mapping[str, AgentFacts],
 ) -> int:
-    """How long all levels may take one after another, with what it takes to ask devices whom they know."""
+    """Return how long all levels may take in sequence, including the devices' host checks."""
     total = 0
     for level in levels:
         for step in steps_of(level, action, target, request, timeout_ms, facts):
@@ -176,7 +187,10 @@ def total_timeout_ms(
 
 
 def may_end_itself(situation: Situation, target: str) -> bool:
-    """no-quorum-policy=suicide: a partition without quorum may fence nobody, but each of its members ends itself."""
+    """Return whether the target should self-fence under no-quorum-policy=suicide.
+
+    A partition without quorum may not fence other nodes, but under this policy each of its members fences itself.
+    """
     rights = situation.rights
     return rights.policy == "suicide" and not rights.quorate and not rights.fence and target in situation.online
 
@@ -191,9 +205,12 @@ def choose_executor(
     attempt: int,
     node: str,
 ) -> str | None:
-    """Who runs it: never the target, unless unfencing must run there; of those who may run the devices of the first level that
-    anybody may run, the node where the first device is started, then the node that asks, then the others; each further
-    attempt begins one further on."""
+    """Return the node that should execute the request, or None if no node can.
+
+    It is never the target, unless unfencing must run there. The candidates are the nodes that may run the devices of
+    the first level that any node may run. A node where the first device is started comes first, then the requesting
+    `node`, then the others. Each retry uses the next candidate.
+    """
 
     def able_for(devices: Sequence[Device]) -> list[str]:
         return [name for name in online if name != target and all(name not in device.banned for device in devices)]
@@ -210,7 +227,7 @@ def choose_executor(
 
 
 REASON_CHARS_MAX = 300
-REASONS_MAX = 10  # of as many levels it is said why they have failed
+REASONS_MAX = 10  # The failure reasons of at most this many levels are reported.
 
 
 def together(reasons: Sequence[Said]) -> Said:
@@ -228,7 +245,10 @@ def bounded(said: Said) -> Said:
 
 
 def why_nobody(state: ReplicatedState, target: str) -> Said:
-    """Why no device was used for the target: one that would not end it comes first, since people rely on that."""
+    """Return why no device was used for the target.
+
+    A device that is configured but would not stop the target is reported first, because operators rely on it.
+    """
     for device, node in sorted(doubted_for(state, target).items()):
         return say("reasons.not-trusted", device=device, node=node)
     lacks = ((device, lack_of(device, state.cib, target)) for device in read_devices(state.cib))
@@ -237,6 +257,7 @@ def why_nobody(state: ReplicatedState, target: str) -> Said:
 
 
 def reason_of(event: ev.AgentExited) -> Sentence:
+    """Return a message that says why a fence agent failed."""
     why = event.said or last_words(event.reason or event.errors)
     if event.timed_out:
         return say("reasons.late-why", why=why) if why else say("reasons.late")

@@ -1,13 +1,17 @@
-"""The races of fencing: between two halves that may both fence, and between an order and the next boot of its target.
+"""Handles two fencing races: between two partitions that may both fence, and between a fencing command and its target's
+next boot.
 
-Decided here: the head start where nobody else excludes that both shoot (two nodes without an arbiter, policy ignore). The
-side that serves is the right one, unless it knows itself to be ill. Both sides hold the same record of the last moment
-they shared (`last_owners`), so both come to the same order; of its own links each knows alone, which is why illness costs more than not
-serving does.
+When nothing else prevents both partitions from fencing each other (two nodes without an arbiter, or
+no-quorum-policy=ignore), one of them waits for a *fencing delay*. The partition that runs the services should win,
+unless it knows that it is unhealthy. Both partitions have the same record of the last state that they shared
+(`last_owners`), so both agree on which is favored. But only a node itself knows the state of its own links, so being
+unhealthy must cost a longer delay than not running the services.
 
-The head start is as long as the first shot needs. It is added to the outage when the serving one of two nodes has died,
-unless the device says that its power is off (`execution`). `priority-fencing-delay` sets another one, also where no resource has
-a priority, or none (0). `pcmk_delay_base` or `pcmk_delay_max` on any device counts instead.
+The delay is as long as the winner's fencing needs. It adds to the outage when the active one of two nodes has died,
+unless the device reports that the node is already off (`execution`). `priority-fencing-delay` sets a different delay,
+even if no resource has a priority, or disables it (0). If any device has `pcmk_delay_base` or `pcmk_delay_max`, that
+applies instead.
+
 Source: the project's scenario S3; Pacemaker Explained, priority-fencing-delay.
 """
 
@@ -35,18 +39,21 @@ from quorate.model.values import whole
 from .last_owners import LastOwners, Load, load
 from .turns import Turns
 
-# What a node knows of its own links, and lets the others know while a path is left.
-# A node whose card has no carrier may be the one that is cut off. Of two that may fence each other it waits longer. Where it has
-# told that in time, the other one need not wait at all: as a rule somebody pulls one cable after the other.
-# Decided here: when a fault is told and taken back. The other one may have missed that it was taken back, so this node counts as faulty
-# for longer than that can last, and takes nothing back while the two do not hear each other.
+# Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race.
+# It reports the fault to the other nodes while it still has a path to them. If the report arrives in time, the other
+# node need not wait
+# at all. That is the usual case, because cables are normally pulled one after the other.
+# The other node may miss the withdrawal of a report. This node therefore counts as faulty for longer than that can go
+# unnoticed, and
+# withdraws nothing while the two are separated.
 
 
-TOLD = "#faulty-links"  # private attribute of the node that has them
+TOLD = "#faulty-links"  # A private attribute of the node that has the faulty links.
 TIMER = "fencing-links"
-FAULT_NS = 15 * SECOND  # for so long a link that could not send counts as faulty (the engine tells it every 10 s)
-AGAIN_NS = 2 * SECOND  # before something is said again that the log may have lost
-DOUBT_TOKENS = 5
+# A link counts as faulty for this long after a send error. The engine repeats the error every 10 s.
+FAULT_NS = 15 * SECOND
+AGAIN_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
+DOUBT_TOKENS = 5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
 
 
 def has_told(cib: Cib, node: str) -> bool:
@@ -54,10 +61,12 @@ def has_told(cib: Cib, node: str) -> bool:
 
 
 class OwnLinks:
+    """Tracks send errors on this node's links, and publishes them in a node attribute."""
+
     def __init__(self, node: str, token_ms: int) -> None:
         self._node = node
         self._doubt_ns = max(FAULT_NS, DOUBT_TOKENS * token_ms * MILLISECOND)
-        self._faults: dict[str, int] = {}  # link -> ns when it last could not send
+        self._faults: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._doubted_until = 0
         self._said_at = -AGAIN_NS
         self._number = 0
@@ -69,7 +78,9 @@ class OwnLinks:
         self._faults.pop(link, None)
 
     def faulty(self, now: int, state: ReplicatedState) -> int:
-        """How many could not send a moment ago; at least one while the others may believe so."""
+        """Return the number of links with a recent send error. It is at least 1 while other nodes may believe that this
+        node has a fault.
+        """
         found = sum(now - at <= FAULT_NS for at in self._faults.values())
         return found or int(now < self._doubted_until or has_told(state.cib, self._node))
 
@@ -78,7 +89,7 @@ class OwnLinks:
             self._doubted_until = now + self._doubt_ns
 
     def settle(self, situation: ev.Situation | None, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        """Tell what is news."""
+        """Set or clear the attribute if it no longer matches the state of the links."""
         is_told = has_told(state.cib, self._node)
         if situation is None or not situation.synced or not (self._faults or is_told):
             return []
@@ -99,42 +110,44 @@ class OwnLinks:
         ]
 
 
-# How long a head start must be: so long that the winner's shot has worked before the other one is begun.
-# Both count from their own notice of the loss. So it covers what the two may differ by in noticing, and what a device needs to switch
-# off. That is taken from the fencings that the log still knows, by the kind of device; as long as nobody has seen one work, a management
-# controller's usual time is assumed, and what the device's own monitor takes on top: a slow login makes both slow. Both sides hold the
-# same record, so both come to the same time.
+# The length of the fencing delay. The winner's fencing must have taken effect before the loser's begins.
+# Each partition counts from when it noticed the loss. So the delay covers the difference between those times, plus the
+# time that a device
+# needs to power a node off. That time is taken from the fence history, per fence agent. Until an agent has been seen to
+# work, a typical
+# BMC's time is assumed, plus an allowance for the time that the device's monitor takes, because a slow login slows down
+# both.
+# Both partitions have the same history, so both compute the same delay.
 
 
-NOTICE_TOKENS = 2  # after a one-way cut one side notices so much later
-UNMEASURED_MS = 5_000  # what a management controller needs at most, as a rule, once it has been reached
-RETRY_TOKENS = (
-    0.9  # the part of those that a retry may use up: the notices were never seen to differ by more than 1.1 tokens
-)
-UNMEASURED_RETRIES_MS = (
-    3_000  # room for retries with a device that was never seen to work, and may be slow to refuse too
-)
+NOTICE_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
+UNMEASURED_MS = 5_000  # The longest time that a BMC normally needs once it has been reached.
+# The part of `NOTICE_TOKENS` that a retry may use up. The observed difference has never exceeded 1.1 token timeouts.
+RETRY_TOKENS = 0.9
+# Extra time for retries with a device that has never been seen to work, and may also be slow to fail.
+UNMEASURED_RETRIES_MS = 3_000
+# The next fencing may take longer than the slowest so far: by this factor or by this time, whichever is more.
 MEASURED_SHARE, MEASURED_MORE_MS = (
     1.5,
     500,
-)  # the next time may take longer than the longest so far, by the greater of both
+)
 
 
 def lead_ms(state: ReplicatedState, devices: Sequence[Device], token_ms: int) -> int:
-    """The time by which the node that should live must be first, to be surely first."""
+    """Return the lead that the favored node needs in order to be certain to fence first."""
     return NOTICE_TOKENS * token_ms + max(
         (shot_ms(state, device, devices) for device in devices), default=UNMEASURED_MS
     )
 
 
 def is_measured(state: ReplicatedState, devices: Iterable[Device]) -> bool:
-    """Whether each kind of device has been seen to switch a node off."""
+    """Return whether the agent of every device has been seen to power a node off."""
     known = measured(state, devices)
     return all(device.agent in known for device in devices)
 
 
 def shot_ms(state: ReplicatedState, device: Device, devices: Iterable[Device]) -> int:
-    """The longest time that this kind of device may need from the order until the power is off."""
+    """Return the longest time that this kind of device may need from the command until the power is off."""
     known = measured(state, devices).get(device.agent)
     if known is not None:
         return max(round(known * MEASURED_SHARE), known + MEASURED_MORE_MS)
@@ -143,8 +156,10 @@ def shot_ms(state: ReplicatedState, device: Device, devices: Iterable[Device]) -
 
 
 def measured(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int]:
-    """Agent -> the longest fencing that worked, in milliseconds. Of one that an earlier release carried out there are only whole seconds,
-    and one more is assumed."""
+    """Return the duration of the slowest successful fencing for each agent, in milliseconds.
+
+    Older releases record only whole seconds, so one second is added for their results.
+    """
     agents = {device.id: device.agent for device in devices}
     found: dict[str, int] = {}
     for fence in state.fences.values():
@@ -162,13 +177,13 @@ def measured(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int
         agent = agents.get(result.device)
         took_ms = result.took_ms if isinstance(result.took_ms, int) else 0
         if agent is None or not took_ms and (took_s < 0 or request.origin != result.executor):
-            continue  # the target was off already, or two clocks have measured it
+            continue  # The target was already off, or the times come from two different clocks.
         found[agent] = max(found.get(agent, 0), took_ms or (took_s + 1) * 1000)
     return found
 
 
 def _login_ms(cib: Cib, device: str) -> int:
-    """What the device's start or monitor took when it was run last, wherever that was."""
+    """Return the longest recorded duration of the device's successful start or monitor, on any node."""
     status = cib.section("status")
     longest = 0
     for resource in status.iter("lrm_resource") if status is not None else ():
@@ -184,20 +199,22 @@ def _login_ms(cib: Cib, device: str) -> int:
     return longest
 
 
-ILL = 2  # head starts more, for a side that knows itself to be ill: it should win only if nobody else is there
+# Extra fencing delays for a partition that knows it is unhealthy. It should win only if there is no other.
+ILL = 2
 HEALTH_PREFIX = "#health"
 
+# A partition's load (see `last_owners.Load`), followed by its negated lowest node id.
 Weight = tuple[int, int, int, int]
 
 
 class Position(msgspec.Struct, frozen=True, kw_only=True):
-    """Where this partition stands in the race against a lost node."""
+    """This partition's position in the fence race against a lost node."""
 
-    delay_ms: int  # the fencing delay
-    open_ms: int  # how long a turn of this partition stays open (`turns`)
-    is_favoured: bool  # it served more than the other partition
-    is_faulty: bool  # it knows of a fault of its own, or does not know what the target serves
-    is_target_faulty: bool  # the target has reported a fault of its own, so it waits
+    delay_ms: int  # The fencing delay.
+    open_ms: int  # How long each turn of this partition stays open (see `turns`).
+    is_favoured: bool  # It was running more than the other partition.
+    is_faulty: bool  # It knows of a fault of its own, or does not know what the target runs.
+    is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
 
     @property
     def first_delay_ms(self) -> int:
@@ -208,10 +225,11 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
         return 0 if self.is_target_faulty else wait_ms
 
     def turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> Turns:
-        """Return the turns of a race that begins now. If another node made the first attempt, nothing is known of the other's wait."""
-        clear_ms = (
-            ILL - (not self.is_favoured)
-        ) * self.delay_ms + self.open_ms  # until one delay before the target's first attempt
+        """Return the turns for a race that begins now. If another node made the first attempt, it is not known how long
+        the target still waits.
+        """
+        # This lasts until one fencing delay before the target's first attempt.
+        clear_ms = (ILL - (not self.is_favoured)) * self.delay_ms + self.open_ms
         is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
         return Turns(
             boot_id=boot_id,
@@ -233,16 +251,21 @@ def position(
     token_ms: int,
     last_owners: LastOwners,
 ) -> Position | None:
-    """Return this partition's position in the race against an absent node, or None if nobody races with it or devices have delays of their
-    own. `faulty_links` counts those of this node, as it knows by itself.
+    """Return this partition's position in the fence race against an absent node.
 
-    A node that was offline before the partitions parted belongs to neither: if both counted it for the other one, both would wait, and both
-    shoot. A manager that has just begun, and was in no view with the target yet, does not know what that one serves, which may be about to
-    fence. So it waits like one with a fault."""
+    Return None if there is no race, or if devices have delays of their own. `faulty_links` is this node's own count of
+    its faulty links.
+
+    A node that was offline before the split belongs to neither partition. If each counted it for the other, both would
+    wait and then fence each other.
+
+    A newly started manager that has not shared a view (membership) with the target does not know what the target runs,
+    and the target may be about to fence. It therefore waits like a node with a fault.
+    """
     if situation.exclusive or is_present(state.presence(target)):
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
-        return None  # the node is heard, its manager is gone: it shoots at nobody
+        return None  # The node is reachable but its manager is gone, so it cannot fence.
     head_start = head_start_ms(state, options, devices, token_ms, has_earlier_release=last_owners.has_earlier_release)
     if not head_start:
         return None
@@ -254,7 +277,7 @@ def position(
     return Position(
         delay_ms=head_start,
         open_ms=spare_ms
-        + min(round(RETRY_TOKENS * token_ms), head_start // 3),  # a delay that was set by hand may be very short
+        + min(round(RETRY_TOKENS * token_ms), head_start // 3),  # A manually set delay may be very short.
         is_favoured=is_favoured,
         is_faulty=bool(faulty_links)
         or node_id(state, target) not in last_owners.met
@@ -271,8 +294,11 @@ def head_start_ms(
     *,
     has_earlier_release: bool = False,
 ) -> int:
-    """The time that the side that should not win waits before it fences; 0 where the configuration says that it does not wait, or sets the
-    delay in another way. Both sides must come to the same time, so an earlier release on the other side decides it."""
+    """Return how long the partition that should lose waits before it fences.
+
+    The result is 0 if the configuration disables the delay or sets it on the devices. Both partitions must compute the
+    same time, so if the other one runs an older release, that release's formula is used.
+    """
     if any(device.has_delay for device in devices):
         return 0
     if options.priority_fencing_delay_ms is not None:
@@ -285,9 +311,13 @@ def head_start_ms(
 def weight(
     state: ReplicatedState, nodes: Iterable[str], shared: Mapping[str, Load] | None = None, *, with_won: bool = False
 ) -> Weight:
-    """What a side serves: priorities, promoted instances, instances; with nothing between them the lowest id decides. `shared`: what each
-    node served when the sides parted. `with_won`: also what it has won in the store, where that is not in `shared` and an arbiter decides:
-    members of an earlier release do not count it."""
+    """Return the weight of a partition: its resource priorities, promoted instances and instances. The lowest node id
+    breaks a tie.
+
+    `shared` is the load of each node at the time of the split. `with_won` adds what a node has won in the key-value
+    store (`won_load`) if the node is not in `shared`. It is for cases in which an arbiter decides, because members of
+    an older release do not count that.
+    """
     names = list(nodes)
     loads = [
         shared[name] if shared is not None and name in shared else load(state, name, with_won=with_won)
@@ -299,45 +329,50 @@ def weight(
 
 
 def is_ill(cib: Cib, node: str) -> bool:
-    """A health agent has marked the node red (Pacemaker's #health attributes)."""
+    """Return whether a health agent has marked the node red (Pacemaker's #health attributes)."""
     attributes = node_attributes(cib, node)
     return any(name.startswith(HEALTH_PREFIX) and value.lower() == "red" for name, value in attributes.items())
 
 
 def node_id(state: ReplicatedState, name: str) -> int:
-    """The id of a node, or 0 for one that is no member. Nothing is noted down of such a node: the replicas would differ."""
+    """Return the id of a node, or 0 if it is not a cluster member. No record is created for it, because the replicas
+    would then differ.
+    """
     record = state.nodes.get(name)
     return 0 if record is None else record.id
 
 
-# Orders to a power switch that strike a target which has booted since they were given.
-# A virtual machine boots within seconds after a crash, and the interface of its hypervisor may need longer. The healthy node is then
-# switched off, and is lost. Were it fenced for that, the next order would strike its next boot, and so on without an end.
-# Decided here: that a node is not fenced while an order for a former boot of it is being carried out, and that one which is lost in the
-# moment in which such an order ends is given the time to boot again. If it does not come, it is fenced after all. How long both waits
-# last is in `arbitration/lost_node_waits`.
+# Late orders: fencing commands that hit a target which has rebooted since they were issued.
+# A virtual machine reboots within seconds of a crash, and its hypervisor's API may take longer than that. The healthy
+# node is then powered
+# off and is lost. If it were fenced for that, the next command would hit its next boot, and so on forever.
+# So a node is not fenced while a command for an earlier boot is still running, and a node that is lost just as such a
+# command ends gets
+# time to boot again. If it does not rejoin, it is fenced after all. The lengths of both waits are in
+# `arbitration/lost_node_waits`.
 
 
 class _Late(msgspec.Struct):
-    """A fencing order for a former boot of its target that has worked. `boot_id` is the boot that was lost in the moment in which the order
-    ended, or None if none was."""
+    """A successful fencing command for an earlier boot of its target."""
 
     ended_at: int
-    back_by: int
-    boot_id: str | None = None
+    back_by: int  # When the target should have rejoined.
+    boot_id: str | None = None  # The boot that was lost when the command ended; None if none was.
 
 
 class LateOrders:
+    """Remembers the last successful late order for each target."""
+
     def __init__(self, token_ms: int) -> None:
         self._notice_ns = waits.late_order_notice_ns(token_ms)
         self._orders: dict[str, _Late] = {}
 
     def ended(self, target: str, began: int, now: int) -> None:
-        """An order for a former boot of the target has worked."""
+        """Record that a command for an earlier boot of the target has succeeded."""
         self._orders[target] = _Late(now, waits.late_order_boot_until(began, now))
 
     def back_by(self, target: str, boot_id: str, now: int) -> int:
-        """The time until which this boot of the target, which is lost, need not be fenced; 0 if it is not lost because of a late order."""
+        """Return until when this lost boot of the target need not be fenced, or 0 if no late order caused the loss."""
         late = self._orders.get(target)
         if late is None:
             return 0
@@ -347,7 +382,7 @@ class LateOrders:
 
 
 def _late(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
-    """Orders for a former boot of the target that are still being carried out."""
+    """Return the open requests for an earlier boot of the target."""
     requests = (fence.request for fence in state.fences.values() if fence.is_open)
     return [
         each for each in requests if each.target == target and each.action != "on" and each.boot_id not in ("", boot_id)
@@ -355,8 +390,11 @@ def _late(target: str, boot_id: str, state: ReplicatedState) -> list[entries.Fen
 
 
 def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[str, int], now: int) -> int:
-    """The time until which an order for a former boot may strike the target; 0 if there is none, or it hangs. `begun` says since when each
-    request is known."""
+    """Return until when a command for an earlier boot may still hit the target; 0 if there is none, or it counts as
+    hung.
+
+    `open_since` has the time at which each request became known.
+    """
     requests = _late(target, boot_id, state)
     devices = read_devices(state.cib) if requests else ()
     latest = 0
@@ -369,5 +407,5 @@ def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[
 
 
 def occupied(target: str, boot_id: str, state: ReplicatedState) -> set[str]:
-    """Nodes on which such an order hangs: the next one would wait there until the device has room."""
+    """Return the nodes on which a late order hangs. A new request would be queued there by the device's action limit."""
     return {request.executor for request in _late(target, boot_id, state)}

@@ -1,7 +1,9 @@
-"""The story of a takeover, told once it is over: which step came when, from the last heartbeat to the neighbours' caches.
+"""Records the timeline of a failover, from the last heartbeat to the gratuitous ARP, and reports it when the failover
+is over.
 
-Decided here: what belongs to the takeover from one lost node (what ran there and nowhere else), when it is complete, and its
-words. Every node keeps the times, the DC at the end tells them. Nothing is decided by them.
+This module decides which resources belong to the failover of a lost node (those that ran only there, or were promoted
+there), when the failover is complete, and the text of the report. Every node records the times, and the node that is DC
+at the end reports them. No cluster decision depends on them.
 
 Source: the project's scenario S2 (heartbeats lost on every path; reset sent; power is off; no access by the old node;
 resources start; gratuitous ARP).
@@ -21,40 +23,46 @@ from quorate.model.fencing.devices import started_resources
 from quorate.model.ids import SECOND
 
 TAKEOVER_TIMER = "fencing-takeover:"
-PATIENCE_NS = 120 * SECOND  # after the power is off; then the story ends with what is missing
-ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})  # their start ends with gratuitous ARP
-OPEN_MAX = 64
+# Counted from power-off. After it, the report is sent and lists the resources that are missing.
+PATIENCE_NS = 120 * SECOND
+# These agents send a gratuitous ARP at the end of their start.
+ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})
+OPEN_MAX = 64  # The most failovers that are tracked at once.
 
 
 class TakeoverStory(msgspec.Struct):
-    """Times are BOOTTIME ns, 0 where a step has not come. `left`: (resource, whether it was promoted) still to be started."""
+    """The timeline of one failover. Times are BOOTTIME ns, and 0 for a step that has not happened."""
 
     node: str
     boot_id: str
     lost_at: int
-    paths: tuple[str, ...]
-    left: dict[str, bool]
-    is_member: bool = False  # it was not lost: it is fenced for what it could not do
+    paths: tuple[str, ...]  # The heartbeat links, in the order in which they failed.
+    left: dict[str, bool]  # The resources that have yet to be started, and whether each was promoted.
+    is_member: bool = False  # The node was not lost: it is a member that is fenced because of a failure.
     asked_at: int = 0
-    asked: entries.FenceRequest | None = None
+    asked: entries.FenceRequest | None = None  # The last fencing request.
     attempts: int = 0
     off_at: int = 0
-    off: entries.FenceResult | None = None
-    started: list[tuple[str, str, int]] = msgspec.field(default_factory=list)  # resource, node, at
+    off: entries.FenceResult | None = None  # The result that confirmed the fencing.
+    # (resource, node, time) for each start or promotion.
+    started: list[tuple[str, str, int]] = msgspec.field(default_factory=list)
+    # (resource, time) for each virtual IP that was announced.
     announced: list[tuple[str, int]] = msgspec.field(default_factory=list)
 
 
 class Takeovers:
-    """`handle` is given what the fencer is given, after the state has changed; its reports come from the DC only."""
+    """Tracks the failovers in progress. `handle` receives the fencer's events after the state has changed. Only the DC
+    emits reports.
+    """
 
     def __init__(self, node: str) -> None:
         self.node = node
         self.stories: dict[str, TakeoverStory] = {}
         self._is_dc = False
-        self._left_at = 0  # when the last agreed situation ended
+        self._left_at = 0  # When this node last lost synchronization.
         self._was_synced = False
         self._online: tuple[str, ...] = ()
-        self._downs: dict[str, dict[str, int]] = {}  # peer -> link -> ns when it fell silent
+        self._downs: dict[str, dict[str, int]] = {}  # Peer -> link -> when it went down, in ns.
         self._effects: list[fx.Effect] = []
 
     def link(self, peer: str, link: str, up: bool, now: int) -> None:
@@ -92,7 +100,8 @@ class Takeovers:
         self._was_synced = True
         for name in [name for name in self.stories if name not in situation.absent]:
             story = self.stories[name]
-            if not story.off_at and not story.is_member:  # it is back and was not touched: there was no takeover
+            # The node has rejoined without being fenced, so there was no failover.
+            if not story.off_at and not story.is_member:
                 del self.stories[name]
         for name in situation.absent:
             if name not in self.stories and state.presence(name) is Presence.LOST and len(self.stories) < OPEN_MAX:
@@ -126,7 +135,7 @@ class Takeovers:
             return
         if not result.confirmed:
             if story.is_member and story.asked is not None and story.asked.id == result.id:
-                del self.stories[result.target]  # it goes on living; another attempt is another story
+                del self.stories[result.target]  # The member stays up. Another attempt gets a new timeline.
             return
         if settled_by(state.presence(result.target)) is None or result.boot_id != story.boot_id:
             return
@@ -160,7 +169,7 @@ class Takeovers:
 
 
 def told(story: TakeoverStory) -> dict[str, str]:
-    """The fields of the report: each step with the seconds since the loss."""
+    """Return the fields of the report: each step with the seconds since the loss."""
 
     def after(at: int) -> str:
         return f"+{max(0, at - story.lost_at) / SECOND:.3f} s"

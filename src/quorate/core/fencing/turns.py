@@ -1,8 +1,9 @@
-"""When each of two partitions that race to fence each other may try again after a failed attempt.
+"""Decides when each of two partitions in a fence race may retry after a failed attempt.
 
-A fence device that has failed may work again at any moment, and an order to it cannot be called back. So the partitions take turns. Each
-counts from its own first request, in steps of the fencing delay (`race`). The favoured partition has the even steps and the other one the
-odd steps. A turn stays open for as long as a fencing that begins in it is sure to be over before the other partition's next turn.
+A failed fence device may work again at any moment, and a command to it cannot be revoked. The partitions therefore take
+turns. Each counts from its own first request, in steps of the fencing delay (`race`). The favored partition has the
+even steps, and the other has the odd steps. A turn stays open for as long as a fencing that begins in it is certain to
+finish before the other partition's next turn.
 
 Source: docs/decisions/0122-how-long-the-head-start-is.md.
 """
@@ -15,33 +16,37 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 from .due_requests import BACKOFF_NS_MAX, pause_ns
 
-RETRY_NS = 125 * MILLISECOND  # the first pause within the first turn; each further failure doubles it, up to a second
-EAGER_NS = 120 * SECOND  # for so long the favoured partition uses each of its turns; then the usual back-off applies
+# The first backoff within the first turn. Each further failure doubles it, up to a second.
+RETRY_NS = 125 * MILLISECOND
+EAGER_NS = 120 * SECOND  # The favored partition uses every turn for this long; then the usual backoff applies.
 
 
 class Turns(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's turns in the race against one boot of a lost node."""
 
     boot_id: str
-    began: int  # ns of this partition's first request
-    delay_ns: int  # the fencing delay, as it was then
-    open_ns: int  # how long each turn stays open
-    is_favoured: bool  # this partition should win, unless it has a fault of its own
-    clear_until: int = 0  # ns until which the other partition is known to wait, whoever's turn it is
+    began: int  # The time of this partition's first request, in ns.
+    delay_ns: int  # The fencing delay at that time.
+    open_ns: int  # How long each turn stays open.
+    is_favoured: bool  # This partition should win, unless it has a fault of its own.
+    clear_until: int = 0  # Until this time (ns) the other partition is known to wait, regardless of the turns.
 
     def wait_ns(self, now: int) -> int:
-        """Return the time until this partition may give an order to a device, or 0 if it may now."""
+        """Return the time until this partition may send a command to a device, or 0 if it may do so now."""
         into_turn = (now - self.began - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
         return 0 if into_turn <= self.open_ns or now <= self.clear_until else 2 * self.delay_ns - into_turn
 
     def retry_delay_ms(self, now: int, *, is_faulty: bool) -> int:
-        """Return the delay of a further attempt. A partition with a fault of its own skips a turn if it is favoured, and otherwise all
-        turns of a minute: it should win only if nobody else is there."""
+        """Return the delay of a retry.
+
+        A partition with a fault of its own should win only if there is no other. It skips one turn if it is favored,
+        and otherwise a minute's worth of turns.
+        """
         skipped_ns = 0 if not is_faulty else 2 * self.delay_ns if self.is_favoured else BACKOFF_NS_MAX
         return -(-(skipped_ns + self.wait_ns(now + skipped_ns)) // MILLISECOND)
 
     def pause_ns(self, failures: int, failed_at: int) -> int:
-        """Return the pause after a failed attempt. It is shorter than the usual back-off where that would waste a turn."""
+        """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
         usual_ns = pause_ns(failures)
         if failed_at <= max(self.clear_until, self.began + self.open_ns if self.is_favoured else 0):
             return min(SECOND, RETRY_NS << min(failures - 1, 10))

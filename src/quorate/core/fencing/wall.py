@@ -1,5 +1,8 @@
-"""Wall time inside the core: the driver's last word plus what the one clock has counted since. For stamps and dates
-only."""
+"""Wall-clock time for the core, which has no clock of its own. It is used only for timestamps and date rules.
+
+The time is the last value from the driver (the program that runs the state machines), plus the BOOTTIME that has
+elapsed since.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +13,10 @@ from quorate.model.zones import UTC, LocalTime, Zone
 
 
 class WallTime(msgspec.Struct):
-    """The wall clock, counted on from the time that the driver said last. `at` is the BOOTTIME instant at which the driver said `wall`."""
+    """The wall clock, extrapolated from the driver's last report."""
 
-    wall: int = 0
-    at: int = 0
+    wall: int = 0  # The reported time, in seconds.
+    at: int = 0  # The BOOTTIME of that report, in ns.
     zone: Zone = UTC
 
     def set(self, wall: int, now: int, zone: Zone | None = None) -> None:
@@ -22,7 +25,7 @@ class WallTime(msgspec.Struct):
 
     @property
     def local(self) -> LocalTime:
-        """The time and zone as the driver said them, for rules with dates."""
+        """The time and zone as last reported, for rules with dates."""
         return LocalTime(self.wall, self.zone)
 
     def seconds(self, now: int) -> int:

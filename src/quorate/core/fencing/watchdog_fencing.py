@@ -1,7 +1,11 @@
-"""Fencing without a device: the target fences itself, and the other nodes wait until its promise has expired.
+"""Fencing without a device: the target self-fences, and the other nodes wait until its promise has expired.
 
-Two virtual devices stand for that wait. `watchdog` (`stonith-watchdog-timeout`) confirms that the node was reset. `(lapse)` comes after
-all other devices, and confirms only that the node runs no service. When a promise expires is decided in `manager/watchdog_waits`.
+A *promise* is a node's guarantee that it runs no service a given time after it loses contact with a majority of the
+votes.
+
+Two virtual devices represent the wait. `watchdog` (`stonith-watchdog-timeout`) confirms that the node was reset.
+`(lapse)`, the expiry of the promise, comes after all other devices and confirms only that the node runs no service.
+`manager/watchdog_waits` decides when a promise expires.
 
 Source: Pacemaker Explained, "Fencing" (watchdog-based self-fencing); docs/decisions/0500-self-fencing-promises.md.
 """
@@ -21,19 +25,20 @@ from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
-WATCHDOG = "watchdog"  # the name that Pacemaker's fencing topology knows
+WATCHDOG = "watchdog"  # The device name that Pacemaker's fencing topology uses.
 DISK_AGENT = "fence_quorate_disk"
-UNARMED = "#watchdog-unarmed"  # transient attribute of a node whose watchdog could not be armed, for assumed promises
+# Transient attribute of a node whose watchdog could not be armed; used when promises are assumed.
+UNARMED = "#watchdog-unarmed"
 
 
 class Ways(msgspec.Struct, frozen=True, kw_only=True):
-    """Milliseconds after which the target is surely down by its watchdog, or has surely stopped; 0: no such way."""
+    """The waits after which a target has certainly self-fenced. A duration of 0 means that the method is not available."""
 
-    watchdog_ms: int = 0
-    lapse_ms: int = 0
-    watchdog_at: int = 0  # BOOTTIME ns at which that wait is over; 0 while the target is still a member
-    lapse_at: int = 0
-    listens: bool = True  # the target reads letters on the quorum disk, or its watchdog strikes
+    watchdog_ms: int = 0  # After this wait the watchdog has reset the target.
+    lapse_ms: int = 0  # After this wait the target's promise has expired, and its services are stopped.
+    watchdog_at: int = 0  # When the watchdog wait ends, in BOOTTIME ns; 0 while the target is still a member.
+    lapse_at: int = 0  # When the promise expires, likewise.
+    listens: bool = True  # The target reads poison pills on the quorum disk, or else its watchdog resets it.
 
     def watchdog(self) -> Device | None:
         return virtual_device(WATCHDOG, self.watchdog_ms) if self.watchdog_ms else None
@@ -42,11 +47,11 @@ class Ways(msgspec.Struct, frozen=True, kw_only=True):
         return virtual_device(LAPSE, self.lapse_ms) if self.lapse_ms else None
 
     def wait_ms(self, device: Device) -> int:
-        """How long to wait at present for a virtual device; 0 if it cannot be counted on."""
+        """Return the current wait of a virtual device, or 0 if the device cannot be relied on."""
         return self.lapse_ms if device.id == LAPSE else self.watchdog_ms
 
     def over_at(self, device: Device) -> int:
-        """Return when the wait for a virtual device is over, or 0 if it has not begun."""
+        """Return when the wait of a virtual device ends, or 0 if it has not begun."""
         return self.lapse_at if device.id == LAPSE else self.watchdog_at
 
 
@@ -58,7 +63,11 @@ def virtual_device(name: str, wait_ms: int) -> Device:
 
 
 def with_watchdogs(devices: Mapping[str, Device], ways: Ways) -> dict[str, Device]:
-    """All devices by id: those that stand for watchdogs are waits, or are none while watchdogs cannot be counted on."""
+    """Return the usable devices by id.
+
+    Watchdog devices become virtual devices that wait, or are left out while the watchdog cannot be relied on.
+    Poison-pill devices are left out if the target does not read its mailbox.
+    """
     found: dict[str, Device] = {}
     for name, device in devices.items():
         if device.agent == DISK_AGENT and not ways.listens:
@@ -71,23 +80,24 @@ def with_watchdogs(devices: Mapping[str, Device], ways: Ways) -> dict[str, Devic
 
 
 def counts_on_target(cib: Cib, devices: Sequence[str]) -> bool:
-    """Whether one of these devices only asks the target to end itself: by its watchdog, or by a letter on the quorum disk."""
+    """Return whether one of these devices relies on the target to self-fence, by its watchdog or by a poison pill on
+    the quorum disk.
+    """
     own = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
     return any(name == WATCHDOG or name in own for name in devices)
 
 
 def may_be_armed(cib: Cib, node: str) -> bool:
-    """Whether the node's watchdog may be armed. False when the node has said that it is not."""
+    """Return whether the node's watchdog may be armed. This is False if the node has reported that it is not."""
     return status.get_attribute(cib, node, UNARMED) is None
 
 
 def ways(options: ClusterOptions, situation: ev.Situation | None, presence: Presence, target: str) -> Ways:
-    """What may be counted on for this target now."""
+    """Return the self-fencing waits that can be relied on for this target now."""
     if situation is None:
         return NO_WAYS
-    if (
-        presence is Presence.HOLDING
-    ):  # it left, its watchdog was disarmed, and its services run on: its silence says nothing
+    # The node left with its watchdog disarmed and its services running, so its silence proves nothing.
+    if presence is Presence.HOLDING:
         return Ways(listens=False)
     lapse_ms = 0 if is_present(presence) else dict(situation.lapses).get(target, 0)
     lapse_at = dict(situation.lapsed_at).get(target, 0) if lapse_ms else 0

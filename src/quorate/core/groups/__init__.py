@@ -1,1 +1,1 @@
-"""Named groups of applications above the engine's order: `machine.GroupLayer`."""
+"""Named process groups for applications, built on the engine's totally ordered messages. See `machine.GroupLayer`."""

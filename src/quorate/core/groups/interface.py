@@ -1,5 +1,7 @@
-"""What the layer of application groups accepts and asks for. The driver (host or a test) makes the events and carries the
-effects out in order."""
+"""The events that the application group layer (`machine.GroupLayer`) accepts, and the effects that it returns.
+
+The driver (the host or a test) creates the events and executes the effects in order.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +20,16 @@ class FromEngine(msgspec.Struct, frozen=True):
 
 
 class ClientAsked(msgspec.Struct, frozen=True):
-    """`client` numbers a connection; `member` is the driver's random number (63 bits) for it, the same each time."""
+    """A request from a local client."""
 
-    client: int
-    member: int
+    client: int  # the number of the connection
+    member: int  # a random 63-bit ID that the driver chose for the connection; the same in each request
     request: applications.GroupRequest
 
 
 class ClientGone(msgspec.Struct, frozen=True):
+    """A client's connection has closed."""
+
     client: int
 
 
@@ -42,14 +46,18 @@ class ToClient(msgspec.Struct, frozen=True):
 
 
 class EndClient(msgspec.Struct, frozen=True):
-    """Send GroupEnded with this cause as the last words and close. The layer has forgotten the client."""
+    """Send `GroupEnded` with this cause as the final message, and close the connection. The layer has already forgotten
+    the client.
+    """
 
     client: int
     cause: str
 
 
 class HoldClient(msgspec.Struct, frozen=True):
-    """Read nothing from the client (`held`) until told otherwise: it has sent more than is under way."""
+    """Pause (`held` is true) or resume reading from a client. A client is paused when it has sent more than can be in
+    flight.
+    """
 
     client: int
     held: bool

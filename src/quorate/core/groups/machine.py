@@ -1,21 +1,26 @@
-"""Application groups above an engine's views and order: who is a member where, and what each of them gets.
+"""Process groups for applications, built on the engine's views and totally ordered messages.
 
-Decided here: the views of each group (the engine's view, restricted to the nodes on which a program has joined), what is
-delivered to whom, how much of the engine's queue applications may use. Not decided here: the order itself (any engine
-behind `model/engine/group.py`), sockets and slow readers (host).
+The engine is the membership and messaging layer, and a view is its agreed list of members. This module decides each
+group's views (the engine's view, restricted to the nodes where a program has joined), which client receives which
+message, and how much of the engine's queue applications may use. The ordering itself is done by any engine behind
+`model/engine/group.py`. Sockets and slow readers are handled by the host.
 
-The layer sits between the engine and the manager of one node. The manager's traffic passes unchanged. When the engine's
-view has nodes that did not come along with this one, every node tells its members (`Roster`); when all have spoken, in
-the agreed order and so at one place of it everywhere, the view is *settled* and the groups get their views. Where nodes
-have only gone, nothing needs to be told: the groups' views follow at once. What is submitted names its settlement and is
-void in another; since that is so everywhere, its sender submits it again after the next one.
+The layer sits between the engine and the manager of one node, and passes the manager's traffic through unchanged. When
+a new view contains nodes that did not come from this node's previous view, every node sends a `Roster` of its local
+group members. Once all rosters are delivered, which happens at the same point of the total order on every node, the
+view is *settled* and the groups get their new views. If nodes have only left, no rosters are needed and the group views
+follow at once. Each submitted message names its *settlement*, the ID of the view in which rosters were last exchanged.
+Every node discards a message that is delivered in another settlement, so the sender submits it again after the next
+one.
 
-A node takes part while its manager is joined: when the manager goes, the programs on its node are told that their
-membership has ended, and may join again.
+A node takes part while its manager is joined to the engine. When the manager leaves, the programs on that node are
+notified that their membership has ended, and may join again.
 
-Source of the design: lightweight groups upon a view-synchronous base (as in Isis and Spread), written anew.
-Bounds: 64 messages or 1 MiB of one program wait (then it is not read), 256 KiB of all are in the engine's queue, never
-more than a quarter of the room the engine has told; a message is at most 64 KiB.
+Source of the design: lightweight groups on top of view synchrony (as in Isis and Spread), implemented independently.
+
+Bounds: once 64 messages or 1 MiB from one program are queued, that program is no longer read. All programs together
+have at most 256 KiB in the engine's queue, and never more than a quarter of the room that the engine has reported. A
+message is at most 64 KiB.
 """
 
 from __future__ import annotations
@@ -47,23 +52,27 @@ from quorate.model.patterns import lazy_pattern
 WAITING_MESSAGES_MAX = 64
 WAITING_BYTES_MAX = 1024 * 1024
 OUTSTANDING_BYTES_MAX = 256 * 1024
-ENVELOPE_BYTES = 128  # more than any envelope adds
+ENVELOPE_BYTES = 128  # an upper bound on the overhead of an envelope
 _NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.:-]{0,62}[A-Za-z0-9])?")
 
 
 class _Client(msgspec.Struct):
+    """A local program that has asked to join the group `name`."""
+
     number: int
     member: int
     name: str
-    waiting: deque[tuple[int, applications.GroupSend]] = msgspec.field(default_factory=deque)  # by number
+    # in order of message number
+    waiting: deque[tuple[int, applications.GroupSend]] = msgspec.field(default_factory=deque)
     waiting_bytes: int = 0
     last_number: int = 0
-    told: dict[NodeId, int] | None = None  # members of the view told last; None: not a member yet
+    # the members in the last view sent to the client; None if it is not a member yet
+    told: dict[NodeId, int] | None = None
     held: bool = False
 
 
 class _Sent(msgspec.Struct):
-    """`client` and `send` are None for what the layer says itself."""
+    """A message in flight in the engine. `client` and `send` are None for the layer's own control messages."""
 
     what: applications.Enveloped
     client: int | None = None
@@ -73,7 +82,7 @@ class _Sent(msgspec.Struct):
 
 
 class GroupLayer:
-    """One node's part. `handle` returns effects in the order in which they are to be carried out."""
+    """The group layer of one node. `handle` returns effects in the order in which they must be executed."""
 
     def __init__(self, node: NodeId, names: Mapping[NodeId, str]) -> None:
         self._me = node
@@ -83,9 +92,10 @@ class GroupLayer:
         self._by_name: dict[str, _Client] = {}
         self._view: group.View | None = None
         self._settlement: applications.Settlement | None = None
-        self._awaited: set[NodeId] = set()
-        self._together: set[NodeId] = set()  # came along since the last settlement
-        self._rosters: dict[NodeId, dict[str, int]] = {}
+        self._awaited: set[NodeId] = set()  # nodes whose roster has not been delivered yet
+        # nodes that have shared every view with this one since the last settlement
+        self._together: set[NodeId] = set()
+        self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
         self._changes = 0
         self._sent: dict[int, _Sent] = {}
         self._last_token = 0
@@ -94,7 +104,9 @@ class GroupLayer:
         self._turn = 0
 
     def follow(self, names: Mapping[NodeId, str]) -> None:
-        """Nodes were added or got other names; those that went are known until no view has them."""
+        """Record nodes that were added or renamed. Names of removed nodes are kept, because a view may still contain
+        them.
+        """
         self._names.update(names)
 
     def handle(self, event: Event, now: int) -> list[Effect]:
@@ -118,7 +130,7 @@ class GroupLayer:
 
     def _from_manager(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.Submit):
-            if request.token < 0:  # those are the layer's own
+            if request.token < 0:  # negative tokens are reserved for this layer
                 self._effects.append(ToManager(group.SubmissionLost(token=request.token, cause="token")))
                 return
             if request.payload.startswith(applications.ENVELOPE):
@@ -171,7 +183,7 @@ class GroupLayer:
         try:
             what = applications.unseal(event.payload)
         except ValueError:
-            return  # of a version that says more than this one understands
+            return  # sent by a newer version, in a form that this one does not understand
         match what:
             case applications.Wrapped(payload=payload):
                 inner = group.Delivered(view=event.view, sender=event.sender, payload=payload, token=event.token)
@@ -203,6 +215,7 @@ class GroupLayer:
         what: applications.Joined | applications.Left | applications.Said,
         sent: _Sent | None,
     ) -> None:
+        """Apply a join, a leave or an application message that belongs to the current settlement."""
         roster = self._rosters.setdefault(sender, {})
         is_member = roster.get(what.group) == what.member
         match what:
@@ -217,7 +230,7 @@ class GroupLayer:
                     self._tell_view(what.group)
             case applications.Said():
                 if not is_member:
-                    return  # it left meanwhile
+                    return  # the sender has left the group meanwhile
                 token = sent.send.token if sent is not None and sent.send is not None else None
                 client = self._by_name.get(what.group)
                 if client is not None and client.told is not None:
@@ -229,7 +242,7 @@ class GroupLayer:
             self._tell_view(name)
 
     def _tell_view(self, name: str) -> None:
-        """To the member here, if there is one and something has changed for it."""
+        """Send a group's view to its local member, if there is one and the view has changed for it."""
         client = self._by_name.get(name)
         view = self._view
         if client is None or view is None or self._rosters.get(self._me, {}).get(name) != client.member:
@@ -275,6 +288,7 @@ class GroupLayer:
             client.waiting_bytes += len(request.payload)
 
     def _why_not(self, name: str, client: _Client | None) -> str:
+        """Return the reason why a client may not join the group `name`, or "" if it may."""
         if client is not None:
             return f"this connection is in group {client.name} already: make one for each group"
         if not _NAME.fullmatch(name):
@@ -292,7 +306,7 @@ class GroupLayer:
             del self._by_name[client.name]
 
     def _out(self, cause: str) -> None:
-        """End all memberships, because this node is in no view. Who waits to become a member goes on waiting."""
+        """End all memberships, because this node is no longer in a view. Clients that are waiting to join keep waiting."""
         self._view = self._settlement = None
         self._awaited = set()
         self._together = set()
@@ -305,7 +319,7 @@ class GroupLayer:
                 self._effects.append(EndClient(client.number, cause))
 
     def _reconcile(self) -> None:
-        """Say what has changed here since it was told last, one after the other."""
+        """Submit this node's roster, or the next local join or leave that the cluster does not know of, one at a time."""
         if self._view is None or not self._room:
             return
         under_way = [type(sent.what) for sent in self._sent.values() if sent.client is None]
@@ -327,7 +341,9 @@ class GroupLayer:
                 return
 
     def _pump(self) -> None:
-        """Programs take turns, a message each, while there is room."""
+        """Submit the clients' queued messages round-robin while there is room, then pause or resume reading from each
+        client.
+        """
         if self._settlement is not None:
             while True:
                 ready = [client for client in self._clients.values() if client.waiting and client.told is not None]
@@ -366,8 +382,11 @@ class GroupLayer:
         return sent
 
     def _again(self, sent: _Sent) -> None:
-        """Void everywhere, so it may be sent anew, in its place among what waits. (All that is void comes back before
-        this node's roster, for a sender's messages keep their order: nothing later has been sent yet.)"""
+        """Put a message that every node discarded back into its client's queue, at its original position.
+
+        A sender's messages keep their order, so all discarded messages come back before this node's roster does. No
+        later message has been sent yet.
+        """
         client = self._clients.get(sent.client) if sent.client is not None else None
         if client is None or sent.send is None:
             return
@@ -378,7 +397,7 @@ class GroupLayer:
     def _lost(self, token: int, cause: str) -> None:
         sent = self._take(token)
         if cause == "overflow":
-            self._room = 0  # until the engine tells of room again
+            self._room = 0  # until the engine reports free room again
         if sent is not None and sent.client is not None and sent.send is not None and sent.client in self._clients:
             lost = applications.GroupLost(token=sent.send.token, cause=cause)
             self._effects.append(ToClient(sent.client, lost))

@@ -1,4 +1,6 @@
-"""The manager of one node: wires the machines, routes their events and effects."""
+"""The manager, which is the main state machine of a node. It connects the other state machines of the core and routes
+their events and effects.
+"""
 
 from .configuration import ManagerConfiguration
 from .machine import Manager

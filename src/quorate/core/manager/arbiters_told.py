@@ -1,4 +1,9 @@
-"""What people are told of the arbiters."""
+"""Builds the status output about arbiters, for the cluster status and for `quorate arbiters`.
+
+An arbiter is something other than a node that helps to decide which partition may continue. Depending on its kind, it
+grants a vote for the time of a lease, objects to a node, or postpones a failover. `Arbitration.lines` holds this node's
+state for each arbiter that is polled: `heard` is the answer in effect, and `last` is the result of the latest poll.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,10 @@ from .cluster import KnownCluster
 
 
 def banners(arbitration: Arbitration) -> list[Sentence]:
-    """What of the arbiters must stand at the top of any status; of silence knows who asks."""
+    """Return a status banner for each arbiter that objects to a node or does not answer.
+
+    Only the node that polls an arbiter knows that it does not answer.
+    """
     found = []
     for line in arbitration.lines:
         against = {name: word for name, word in sorted(line.words.items()) if word.verdict is Verdict.OBJECTS}
@@ -30,10 +38,13 @@ def banners(arbitration: Arbitration) -> list[Sentence]:
 
 
 def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> Iterator[ArbiterState]:
-    """Each in brief, for a status. `postponed`: lost nodes whose takeover waits."""
+    """Yield a summary of each arbiter for the cluster status.
+
+    `postponed` names the lost nodes whose failover is postponed.
+    """
     for arbiter in arbitration.arbiters:
         line = next((line for line in arbitration.lines if line.arbiter is arbiter), None)
-        if line is None:  # it only postpones
+        if line is None:  # this arbiter is not polled: it only postpones failovers
             said = say("manager.postpones", nodes=tuple(postponed)) if postponed else None
             detail = in_words(said) if said is not None else ""
             yield ArbiterState(name=arbiter.name, kind=arbiter.kind, granted=not postponed, detail=detail, said=said)
@@ -48,7 +59,7 @@ def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> It
 
 
 def describe(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[str, Any]:
-    """What `quorate arbiters` shows; plain values."""
+    """Return the data that `quorate arbiters` shows, as plain values that can be serialized."""
     standing = arbitration.standing(now)
     rows = []
     for arbiter in arbitration.arbiters:

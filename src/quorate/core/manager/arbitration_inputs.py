@@ -1,7 +1,12 @@
-"""Arbitration within one node's manager: facts in, rights' standing out, and what follows from a right that is gone.
+"""Connects arbitration (`core/arbitration`) to the rest of the manager.
 
-Decided here: what arbitration is told of the replicated state, and that a node stops its services, or reboots with the option `reboot`,
-when an arbiter objects to it. A node that does not stop them in time is reset by its feeder (`core/promises`).
+An arbiter is something other than a node that helps to decide which partition may continue: it grants a vote, objects
+to a node, or postpones a failover. This module passes facts from the replicated state to arbitration, and provides the
+arbiters' verdicts, from which the partition's permissions (`rights`) are computed.
+
+It also acts when an arbiter objects to this node: the node stops its services, or reboots if the arbiter has the option
+`reboot`. A node that does not stop them in time is reset by its feeder, the process that feeds the watchdog
+(`core/promises`).
 """
 
 from __future__ import annotations
@@ -30,9 +35,9 @@ from quorate.model.ids import MILLISECOND
 from .cluster import KnownCluster
 from .engine_restarts import EngineRestarts
 
-# Last man standing: who votes follows who is here.
-# Decided here: when the DC of a side with quorum puts the next step of the electorate into the log. What that step is says
-# `core/quorum/last_man`.
+# Last man standing: the electorate (the nodes that vote) shrinks and grows with the membership.
+# This module decides when the DC of a quorate partition logs the next change of the electorate. `core/quorum/last_man`
+# computes that change.
 
 
 VOTERS_TIMER = "arbitration-voters"
@@ -40,12 +45,17 @@ VOTERS_RETRY_NS = 500 * MILLISECOND
 
 
 class LastManStanding:
+    """Tracks how long each voter has been offline, and proposes changes of the electorate on the DC."""
+
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._away_since: dict[str, int] = {}
+        self._away_since: dict[str, int] = {}  # by node name, in ns
 
     def move(self, now: int) -> list[Output]:
-        """Put the next step of the electorate into the log, once the former one is committed. Only the DC of a side with quorum does so."""
+        """Log the next change of the electorate once the previous one is committed.
+
+        Only the DC of a quorate partition does this.
+        """
         cluster = self._cluster
         window_ms = cluster.configuration.last_man_standing_ms
         situation, replica = cluster.situation, cluster.replica
@@ -78,11 +88,11 @@ class LastManStanding:
 
 
 RETURN_TIMER = "arbitration-return"
-_COUNTED = (Presence.ONLINE, Presence.GRACED)
+_COUNTED = (Presence.ONLINE, Presence.GRACED)  # the states in which a node's votes count
 
 
 class ArbitrationInputs(ManagerPart):
-    """The manager's side of `core/arbitration`."""
+    """The part of the manager that feeds events and facts to `core/arbitration`, and acts on its verdicts."""
 
     EVENTS = (
         ev.Applied,
@@ -102,10 +112,11 @@ class ArbitrationInputs(ManagerPart):
         self._executor = executor
         self._last_owners = last_owners
         self._last_man_standing = LastManStanding(cluster)
-        self._may_keep = True
-        self.ring = (0, 0)  # the view's id without the comings and goings of managers
+        self._may_keep = True  # whether this node was allowed to keep its services in the last situation
+        # The id of the current view, without the part that changes when only a manager joins or leaves.
+        self.ring = (0, 0)
         self.engine_restarts = EngineRestarts()
-        self._awaited: set[str] = set()  # nodes of which it was told that they are expected back
+        self._awaited: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
             node=configuration.node,
             cluster=configuration.cluster,
@@ -119,7 +130,7 @@ class ArbitrationInputs(ManagerPart):
         )
 
     def reconfigure(self, now: int) -> None:
-        """Other settings were agreed."""
+        """Apply newly agreed cluster settings."""
         configuration = self._cluster.configuration
         leaving, coming = configuration.leaving_arbiters, configuration.coming_arbiters
         self.arbitration.reconfigure(configuration.arbiters, self._cluster.electorate, now, leaving, coming)
@@ -128,15 +139,22 @@ class ArbitrationInputs(ManagerPart):
         return self._cluster.wall
 
     def _all_have(self, index: int) -> bool:
+        """Return whether every synced member has acknowledged the log entry at `index`."""
         replica = self._cluster.replica
         return replica is not None and replica.all_have(index)
 
     def _place(self) -> tuple[int, int]:
+        """Return the replica's epoch and the lineage of its configuration (the last epoch in which that could be
+        changed).
+        """
         replica = self._cluster.replica
         return (0, 0) if replica is None else (replica.epoch, self._cluster.state.position.lineage)
 
     def _serves(self) -> bool:
-        """Whether this is the node that serves, by the weight that also decides a race; with nothing served, the DC."""
+        """Return whether this node carries the most service weight, by the measure that also decides a fence race.
+
+        If no node runs a service, return whether this node is the DC.
+        """
         cluster = self._cluster
         state, node = cluster.state, cluster.node
         weights = {name: weight(state, (name,), with_won=True) for name in cluster.electorate.votes}
@@ -145,6 +163,7 @@ class ArbitrationInputs(ManagerPart):
 
     @property
     def version(self) -> int:
+        """A counter that grows whenever the state of arbitration or the set of nodes that are expected back changes."""
         return self.arbitration.version + self.engine_restarts.version
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -180,8 +199,13 @@ class ArbitrationInputs(ManagerPart):
         return self.arbitration.view_changed(now)
 
     def _count_anew(self, view: group.View) -> None:
-        """A loss is counted from when nobody here saw the node any more. Who joins may have been with it until now, and it may have
-        had its rights, unless those who came along with this node left no quorum to anybody else."""
+        """Forget the loss times that the new view invalidates, so that the waits for those nodes restart.
+
+        A loss counts from the last moment at which any node of this partition saw the lost node. A node that joins now
+        may have been in a quorate partition with the lost node until now, so all loss times are dropped. The exception
+        is when the nodes that came from the previous view with this node left no quorum for any other partition. The
+        loss time of a node that is back is always dropped.
+        """
         name_of = self._cluster.configuration.name_of
         here, together = ({name_of(i) for i in ids} for ids in (view.nodes, view.transitional))
         is_news = here != together and not self._cluster.electorate.shuts_out(tuple(sorted(together)))
@@ -189,6 +213,9 @@ class ArbitrationInputs(ManagerPart):
         self.arbitration.lost_at = {} if is_news else {boot: at for boot, at in lost_at.items() if boot[0] not in here}
 
     def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
+        """Handle an applied or lost entry that holds an arbiter's grant, or announces that a node's engine will be
+        replaced.
+        """
         if isinstance(event.entry, entries.AttributeUpdate):
             if isinstance(event, ev.Applied) and event.entry.name == ATTRIBUTE and event.entry.value is not None:
                 self.engine_restarts.expect(event.entry.node, now)
@@ -207,15 +234,20 @@ class ArbitrationInputs(ManagerPart):
         return list(self.arbitration.timer(now))
 
     def leave(self, now: int, *, is_serving: bool) -> list[fx.Effect]:
-        """Give the grants back. One under which services run on expires instead, so the next holder knows that time has passed."""
+        """Release the arbiters' grants when this node leaves the cluster.
+
+        A grant under which services keep running is left to expire instead, so that the next holder knows that time has
+        passed.
+        """
         return self.arbitration.leave(now, releases=not (is_serving and self.arbitration.needed_token))
 
     def _machine_lives(self, name: str, now: int) -> list[Output]:
-        """A sign that a peer's machine is alive without its engine."""
+        """Record a sign that a peer's machine is alive although its engine (the membership process) is not."""
         self.engine_restarts.sign(name, now)
         return self._look_for_returning(now)
 
     def _look_for_returning(self, now: int) -> list[Output]:
+        """Update which lost nodes are expected back, report the new ones, and set the timer for the next check."""
         cluster = self._cluster
         lost = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
         stops_ms = (
@@ -226,7 +258,7 @@ class ArbitrationInputs(ManagerPart):
         patience_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
         until = self.engine_restarts.look(cluster.state.presences, patience_ms * MILLISECOND, now)
         self._awaited &= set(self.engine_restarts.names)
-        known = self._awaited | cluster.state.being_fenced  # one that is being fenced boots, as a rule
+        known = self._awaited | cluster.state.being_fenced  # a node that is being fenced usually reboots
         news = [name for name in self.engine_restarts.names if name not in known]
         self._awaited |= set(news)
         unfenced = (
@@ -245,6 +277,7 @@ class ArbitrationInputs(ManagerPart):
         return told if until is None else [*told, fx.SetTimer(name=RETURN_TIMER, at=until)]
 
     def consider(self, now: int) -> list[Output]:
+        """Pass the current facts about membership and lost nodes to arbitration, and return the resulting outputs."""
         cluster = self._cluster
         awaited = self._look_for_returning(now)
         replica, electorate = cluster.replica, cluster.electorate
@@ -261,9 +294,8 @@ class ArbitrationInputs(ManagerPart):
         counted = {name for name in electorate.names if presences.get(name) in _COUNTED}
         others = [name for name in electorate.names if name not in counted]
         parted = self._last_owners.parted
-        others = [
-            name for name in others if cluster.state.record(name).id in parted
-        ] or others  # who was away before is on neither side
+        # Nodes that were already offline before the split belong to neither partition.
+        others = [name for name in others if cluster.state.record(name).id in parted] or others
         lost = (
             sorted(n for n in electorate.names if blocks_takeover(presences.get(n, Presence.UNSEEN))) if synced else []
         )
@@ -290,13 +322,17 @@ class ArbitrationInputs(ManagerPart):
         return LostNode(name=name, boot_id=record.boot_id, word=record.word, loss=record.losses)
 
     def standing(self, now: int) -> Standing:
+        """Return the arbiters' current verdicts on this partition: granted votes and objections."""
         return self.arbitration.standing(now)
 
     def postponed(self, now: int) -> tuple[str, ...]:
-        """Lost nodes against which nothing is done yet."""
+        """Return the lost nodes that must not be fenced or presumed off yet."""
         return waits.postponed(self.arbitration.postponed(now), self.engine_restarts.names)
 
     def _situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
+        """Advance last man standing, and stop the services or reboot if this node has just lost the permission to keep
+        them.
+        """
         rights = situation.rights
         self.arbitration.noted(now, quorate=situation.synced and rights.quorate)
         out = self._last_man_standing.move(now)
@@ -308,11 +344,15 @@ class ArbitrationInputs(ManagerPart):
         if objection := self.arbitration.ends_itself(self.standing(now)):
             return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]
         if rights.policy not in ("stop", "suicide"):
-            out += self._executor.stop_all(now)  # an objection: the scheduler, by this policy, would not
+            # an arbiter objects; with this policy the scheduler would not stop them
+            out += self._executor.stop_all(now)
         return out
 
     def _is_demoted(self, situation: ev.Situation, now: int) -> bool:
-        """Whether the policy `demote` holds. Without quorum it lets stay what is not promoted, and the scheduler sees to the rest; an
-        objection takes that, too."""
+        """Return whether `no-quorum-policy=demote` lets this node keep its services.
+
+        Without quorum, that policy keeps unpromoted resources running, and the scheduler handles the rest. An arbiter's
+        objection overrides it.
+        """
         objected = self.arbitration.facts.lost and self.standing(now).objections
         return situation.synced and situation.rights.policy == "demote" and not objected

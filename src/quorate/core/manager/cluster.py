@@ -1,7 +1,8 @@
-"""The cluster as this node knows it at present: the values that the parts of its manager have in common.
+"""The state that the parts of one manager share: the cluster as this node currently knows it, and the outputs of the
+current event.
 
-Beside them stand the outputs of the event that is being handled. Nothing is decided or done here.
-Who decides something is given this, and of the other machines those that it needs.
+This module makes no decisions. Each part of the manager gets the `KnownCluster`, plus references to those other parts
+that it needs.
 """
 
 from __future__ import annotations
@@ -28,27 +29,31 @@ from .optional_parts import OptionalParts
 
 
 class InvariantError(Exception):
-    """Our own mistake. The manager ends, so that fencing protects the data."""
+    """An internal error. The manager exits, so that fencing protects the data."""
 
 
 class KnownCluster:
-    """The values that the parts of a manager have in common. `configuration` follows the settings that were agreed last; `settings` puts it
-    here. The manager sees to the rest. `replica` is this node's part in the log, and None until the manager has started. `wall` is in
-    seconds; `local` is the same, for dates."""
+    """The values that the parts of a manager share.
+
+    The `settings` package keeps `configuration` in line with the most recently agreed settings. The manager and its
+    parts update the rest.
+    """
 
     def __init__(self, configuration: ManagerConfiguration, state: ReplicatedState) -> None:
         self.configuration = configuration
-        self.state = state
+        self.state = state  # the replicated state: the CIB, node records, pending actions, fencings
+        # A summary for the other parts: the members, the DC, and the permissions (`rights`) of this partition.
         self.situation = before_any_view(configuration.node, incarnation=0)
+        # this node's replica of the log; None until the manager has started
         self.replica: Replication | None = None
         self.boot_id = ""
-        self.wall = 0
-        self.local = LocalTime(0, UTC)
-        self.promises = PromiseTable()
-        self.still_bound: tuple[
-            str, ...
-        ] = ()  # members that should promise nothing by the options, and are not released yet
-        self.still_bound_since = 0  # the place in the view's log from which that is so
+        self.wall = 0  # the wall-clock time, in seconds
+        self.local = LocalTime(0, UTC)  # the same time with its time zone, for date rules
+        self.promises = PromiseTable()  # each node's promise to self-fence when it is cut off
+        # Members whose promise the options no longer ask for, but that have not been released from it yet.
+        self.still_bound: tuple[str, ...] = ()
+        self.still_bound_since = 0  # the index in this view's log since which `still_bound` is not empty
+        # The last report of the feeder, the process that enforces the promise and feeds the watchdog.
         self.feeder_report: FeederReport | None = None
         self.optional_parts = OptionalParts()
         self._electorate = configuration.electorate
@@ -60,35 +65,40 @@ class KnownCluster:
 
     @property
     def log(self) -> Replication:
-        """The replica, for what only happens after the start."""
+        """The replica, for code that runs only after the manager has started."""
         if self.replica is None:
             raise InvariantError("an event before Started")
         return self.replica
 
     @property
     def electorate(self) -> Electorate:
-        """Who votes, by the configuration that this node has applied."""
+        """The nodes that vote, according to the configuration that this node has applied."""
         return electorate_in(self.state.cib, self._electorate)
 
     @property
     def options(self) -> ClusterOptions:
-        """The cluster's, as they hold at this second."""
+        """The cluster options that are in effect now, with date rules evaluated."""
         return reading_at(self.state.cib, self.local).options
 
     @property
     def timing(self) -> Timing:
-        """The settings from which the nodes' promises follow."""
+        """The settings from which the nodes' promises are computed."""
         return self.configuration.timing(shares_quorum=self.electorate.shares_quorum)
 
     def policy_key(self) -> tuple[int, int, ClusterOptions]:
-        """Changes with the configuration (the document may be another one after a snapshot: the replica counts that) and with the
-        options that a date switches."""
+        """Return a cache key that changes whenever the configuration or the effective options change.
+
+        The replica's counter is included because a snapshot can replace the CIB object. The options are included
+        because a date rule can change them.
+        """
         changes = self.replica.changes if self.replica is not None else 0
         return (changes, self.state.cib.configuration_changes, self.options)
 
 
 def before_any_view(node: str, *, incarnation: int) -> ev.Situation:
-    """Nobody is known to be here, and nothing may be done."""
+    """Return the situation of a node that has no view (agreed membership) yet: no members are known, and nothing is
+    permitted.
+    """
     return ev.Situation(
         view=None,
         synced=False,
@@ -104,23 +114,27 @@ def before_any_view(node: str, *, incarnation: int) -> ev.Situation:
 
 
 class Outputs:
-    """Collects what the manager has to do because of one event. `effects` are for the driver, in this order. `inner` is what the manager
-    gives to the log and the machines, or to the driver, when what was there before is done."""
+    """Collects the outputs that the manager produces for one event."""
 
     def __init__(self) -> None:
-        self.effects: list[fx.Effect] = []
+        self.effects: list[fx.Effect] = []  # for the driver (the program that runs the manager), in order
+        # The inner queue. The manager routes each item to the log, to other parts or to the driver, after the items
+        # before it.
         self.inner: deque[Output] = deque()
 
     def do(self, *effects: fx.Effect) -> None:
+        """Add effects for the driver."""
         self.effects.extend(effects)
 
     def pass_on(self, outputs: Iterable[Output]) -> None:
+        """Append outputs to the inner queue."""
         self.inner.extend(outputs)
 
     def report(self, severity: str, code: str, **fields: str) -> None:
+        """Add a message for this node's system log."""
         self.effects.append(fx.Report(severity=severity, code=code, fields=fields))
 
     def take(self) -> list[fx.Effect]:
-        """Hand out the effects for the driver. The next event begins with none."""
+        """Return the effects for the driver and clear them for the next event."""
         effects, self.effects = self.effects, []
         return effects

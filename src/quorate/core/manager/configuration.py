@@ -1,4 +1,4 @@
-"""What the manager needs to know from the settings."""
+"""The subset of the node's settings (quorate.toml) that the manager needs."""
 
 from __future__ import annotations
 
@@ -14,40 +14,47 @@ from quorate.model.settings.agreed import Agreed
 
 
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings that a manager works by. `nodes`: (name, id, votes) of every configured node, in the file's order. `settings_digest`:
-    the digest of what must be equal on all nodes. `watchdog_ms` is 0 if the nodes have no watchdog. `tie_breakers` count in this order.
-    `file`: the settings that all nodes agree on, as this node's file has them; None: nothing is agreed on. Times are in milliseconds.
+    """The settings that a manager uses. Times are in milliseconds.
 
-    Recordings hold these fields by name: none can be removed, and a new one needs a default."""
+    Most values come from the settings that all nodes have agreed on. A change of these has two steps, and between them
+    both the former and the next settings count.
+
+    Recordings store these fields by name: none can be removed, and a new one needs a default.
+    """
 
     cluster: str
     node: str
-    nodes: tuple[tuple[str, int, int], ...]
+    nodes: tuple[tuple[str, int, int], ...]  # (name, id, votes) of each node, in the file's order
     two_node: bool = False
     wait_for_all: bool = False
-    settings_digest: str = ""
-    grace_ms: int = 10_000
-    stall_ms: int = 10_000
-    watchdog_ms: int = 0
-    arbiters: tuple[Arbiter, ...] = ()
-    leaving_arbiters: frozenset[str] = (
-        frozenset()
-    )  # while a change of the settings is not over: they count for the former only
-    coming_arbiters: tuple[Arbiter, ...] = ()  # and these, which are asked beside `arbiters`, for the next only
-    tie_breakers: tuple[str, ...] = ()
-    last_man_standing_ms: int = -1  # -1: nobody leaves the electorate
-    token_ms: int = 1_000
+    settings_digest: str = ""  # the digest of the settings that must be equal on all nodes
+    grace_ms: int = 10_000  # how long a node still counts as online while its manager restarts
+    stall_ms: int = 10_000  # how long the manager may be unresponsive before it counts as hung
+    watchdog_ms: int = 0  # the watchdog timeout; 0 if the nodes have no watchdog
+    arbiters: tuple[Arbiter, ...] = ()  # witnesses, quorum disks and other tie-breakers that are not nodes
+    # During a change of the settings: the arbiters that count only for the former settings.
+    leaving_arbiters: frozenset[str] = frozenset()
+    # During a change of the settings: the arbiters that count only for the next settings. They are polled in addition
+    # to `arbiters`.
+    coming_arbiters: tuple[Arbiter, ...] = ()
+    tie_breakers: tuple[str, ...] = ()  # node names, in order of precedence
+    last_man_standing_ms: int = -1  # -1 disables last man standing: no node stops being a voter
+    token_ms: int = 1_000  # the silence after which a node is declared lost, as in Corosync
     feature_set: str = "3.16.1"
     version: str = "0.1.0"
-    engine: str = "heartbeat"
+    engine: str = "heartbeat"  # the membership and messaging layer: "heartbeat" or "corosync"
+    # The cluster-wide settings as this node's file has them. If None, the nodes do not agree on settings.
     file: Agreed | None = None
-    is_file_written: bool = False  # by the cluster: it may be behind what was agreed, and nobody has edited it
-    passed: Agreed | None = None  # what an edited file said when something else was agreed
-    between: tuple[str, ...] = ()  # the former and the next engine, if a change of it may not have ended on all nodes
+    # Whether the cluster wrote the file. If so, it may lag behind the agreed settings, but nobody has edited it.
+    is_file_written: bool = False
+    # The content of an edited file that a later cluster-wide change has superseded.
+    passed: Agreed | None = None
+    # The former and the next engine, if an engine change may not have finished on all nodes.
+    between: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, chosen: Settings, version: str) -> ManagerConfiguration:
-        """The configuration of the node whose quorate.toml `chosen` is."""
+        """Return the configuration for the node with these settings from quorate.toml."""
         file = Agreed.of(chosen)
         own = cls(
             cluster=chosen.cluster,
@@ -62,8 +69,11 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return own.under(file)
 
     def under(self, agreed: Agreed) -> ManagerConfiguration:
-        """What was agreed in place of the file's. While a change is not over the longer of both times counts, and the arbiters are those of
-        before, and beside them those that the next settings need."""
+        """Return a copy in which the agreed settings replace those of the file.
+
+        While a change is in progress, the longer value of each timeout counts. The arbiters are then the former ones,
+        plus those that the next settings need.
+        """
         both = (agreed,) if agreed.former is None else (agreed, agreed.former)
         times = agreed.with_times_of(agreed.former or agreed)
         windows = [each.quorum.last_man_standing_window_ms for each in both if each.quorum.last_man_standing]
@@ -85,7 +95,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def node_id(self) -> int:
-        """The id of this node, or 0 if it is not a node of the cluster any more."""
+        """The id of this node, or 0 if it no longer belongs to the cluster."""
         return next((node_id for name, node_id, _ in self.nodes if name == self.node), 0)
 
     @property
@@ -101,10 +111,15 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def self_fences(self) -> bool:
-        """Whether the nodes have a feeder, and so can make promises."""
+        """Whether the nodes run a feeder, the process that resets a node that is cut off, and so can promise to
+        self-fence.
+        """
         return has_feeder(self.watchdog_ms, (*self.arbiters, *self.coming_arbiters))
 
     def timing(self, *, shares_quorum: bool) -> Timing:
+        """Return the settings from which promises are computed. `shares_quorum` says whether two partitions can be
+        quorate at once.
+        """
         return Timing(
             token_ms=self.token_ms,
             watchdog_ms=self.watchdog_ms,
@@ -116,4 +131,5 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def name_of(self, node_id: int) -> str:
+        """Return the name of a node, or its id as text if it is not configured."""
         return next((name for name, known, _ in self.nodes if known == node_id), str(node_id))

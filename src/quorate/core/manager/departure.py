@@ -1,7 +1,11 @@
-"""This node's own end: how it leaves its cluster when it is asked to.
+"""Shuts this node down: how it leaves the cluster when it is asked to stop.
 
-Decided here: who lets it go (the DC, once it is empty; nobody, where there is none), what runs on, and how long it waits for that. A node
-whose services run on must first be released from its self-fencing promise (rule 6 of docs/decisions/0500-self-fencing-promises.md).
+Normally the node logs a shutdown request, and the DC lets it go once its services have stopped. If there can be no DC,
+the node stops its services and leaves on its own. Services that are unmanaged or in maintenance keep running. If the
+node is not let go within `shutdown-escalation`, it leaves anyway.
+
+A node whose services keep running must first be released from its promise to self-fence (rule 6 of
+docs/decisions/0500-self-fencing-promises.md).
 """
 
 from __future__ import annotations
@@ -29,13 +33,13 @@ from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 RECORDING_TIMER = "node-departure-recording"
-RECORDING_NS = (
-    3_000 * MILLISECOND
-)  # so long at most a node stays to record the longer promises of those that lose quorum by its departure
+# The longest that a leaving node stays to record the longer promises of the nodes that lose quorum through its
+# departure.
+RECORDING_NS = 3_000 * MILLISECOND
 
 
 class Departure(ManagerPart):
-    """Takes this node out of its cluster when it is asked to stop. `is_wanted`: this node's manager was asked to stop."""
+    """The part of the manager that takes this node out of the cluster when it is asked to stop."""
 
     EVENTS = (ev.StopAsked, ev.Applied, ev.EntryLost, ev.LetGo, ev.Drained)
     TIMERS = (DEPARTURE_TIMER, RECORDING_TIMER)
@@ -59,9 +63,10 @@ class Departure(ManagerPart):
         self._restart_facts = restart_facts
         self._own_promise = own_promise
         self._is_awaited = False  # the cluster has been asked to let this node go
-        self._awaits_release = False  # it asks to be let go when it owes no promise any more
-        self._goes_by: int | None = None  # it has been let go
-        self._signal: entries.StopSignal | None = None  # that asked for the stop
+        self._awaits_release = False  # the shutdown request waits for the release from the promise
+        self._goes_by: int | None = None  # set once the node is let go: the latest time to leave, in ns
+        self._signal: entries.StopSignal | None = None  # the signal that asked for the stop
+        # `is_wanted`: this manager was asked to stop. `has_gone`: it was let go and has left.
         self.is_wanted = self.has_gone = False
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -83,6 +88,7 @@ class Departure(ManagerPart):
         return ()
 
     def _asked(self, event: ev.StopAsked, now: int) -> None:
+        """Begin the shutdown, or exit immediately if the request says so."""
         if event.at_once:
             is_emptied = not self._executor.services()
             self._out.do(self._restart_facts.of_the_end(is_expected=False))
@@ -97,6 +103,7 @@ class Departure(ManagerPart):
         self._ask_to_go(now)
 
     def _ask_to_go(self, now: int) -> None:
+        """Log the shutdown request, unless the node must first be released from its promise."""
         self._awaits_release = self._request_release(now)
         if not self._awaits_release:
             request = entries.ShutdownAsked(
@@ -105,13 +112,15 @@ class Departure(ManagerPart):
             self._out.pass_on([fx.Log(entry=request)])
 
     def _request_release(self, now: int) -> bool:
-        """Ask to promise nothing if services will run on. Return whether the node is still bound."""
+        """Ask for release from the promise if services will keep running. Return whether the node has to wait for that
+        release.
+        """
         is_needed = self._own_promise.is_bound(now) and bool(self.spared())
         self._own_promise.leaves_serving |= is_needed
         return is_needed
 
     def spared(self) -> tuple[str, ...]:
-        """What runs here and is in maintenance or unmanaged: nobody stops that."""
+        """Return the services on this node that are unmanaged or in maintenance. The shutdown does not stop them."""
         running = self._executor.services()
         return (
             left_alone(self._cluster.state.cib.root, self._cluster.local, self._cluster.node, running)
@@ -120,25 +129,33 @@ class Departure(ManagerPart):
         )
 
     def _is_without_a_dc(self) -> bool:
-        """Nobody may let this node go: the files differ, or its state is another cluster's."""
+        """Return whether no DC can let this node go, because the nodes' settings files differ or its state belongs to
+        another cluster.
+        """
         return self._cluster.log.is_outcast or self._cluster.situation.rights.is_disputed
 
     def takes_over(self, entry: entries.Entry, now: int) -> bool:
-        """Whether this wish for the log is fulfilled here, as there is no DC that would."""
+        """Execute this node's shutdown request locally if no DC could execute it.
+
+        Return True if the entry was handled here and must not be logged.
+        """
         if isinstance(entry, entries.ShutdownAsked) and entry.node == self._cluster.node and self._is_without_a_dc():
             self._leave_alone(now)
             return True
         return False
 
     def _leave_alone(self, now: int) -> None:
-        spared = self.spared()  # the others do not know of it: an armed watchdog strikes
+        """Stop the managed services and leave without the DC's permission."""
+        spared = self.spared()  # the other nodes do not know of these, so an armed watchdog fires
         forgets = self._restart_facts.of_the_end(is_expected=True, spared=spared)
         left = fx.StopNode(how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared)
         stays = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
         self._out.pass_on(self._executor.stop_all(now, then=(forgets, left), otherwise=(stays,), spared=spared))
 
     def _be_patient(self, now: int) -> None:
-        """The end of it all, should the cluster not let this node go; counted from when it was asked to first."""
+        """Start the `shutdown-escalation` timer, in case the cluster does not let this node go. It counts from the
+        first request.
+        """
         if self._is_awaited:
             return
         self._is_awaited = True
@@ -146,12 +163,17 @@ class Departure(ManagerPart):
         self._out.do(fx.SetTimer(name=DEPARTURE_TIMER, at=now + patience_ms * MILLISECOND))
 
     def _give_up(self) -> None:
+        """Leave although the cluster has not let this node go in time."""
         self._out.report("critical", "departure-late")
         self._out.do(self._restart_facts.of_the_end(is_expected=False))
         self._out.do(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
 
     def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
-        """A wish that this node leave, by itself or by a command on any node: it has an end, and is not lost with a view."""
+        """Handle a request to shut this node down, which may come from the node itself or from a command on any node.
+
+        An applied request starts the escalation timer. If the log has lost this node's own request, for example in a
+        view change, it is submitted again, unless the send queue was full.
+        """
         entry = event.entry
         if not isinstance(entry, entries.ShutdownAsked) or entry.node != self._cluster.node:
             return
@@ -164,6 +186,9 @@ class Departure(ManagerPart):
             self._out.pass_on([fx.Log(entry=entry)])
 
     def _go_when_recorded(self, now: int) -> None:
+        """Leave once the promises that this node waits for are recorded, or when `RECORDING_NS` have passed since it
+        was let go.
+        """
         if self._goes_by is not None and (
             now >= self._goes_by or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))
         ):
@@ -171,21 +196,29 @@ class Departure(ManagerPart):
             self._go(now)
 
     def _awaits_lineage(self, now: int) -> bool:
+        """Return whether an assumed promise still binds this node, because a majority of the votes has not recorded its
+        departure yet.
+        """
         return not self._cluster.promises.is_stated and self._is_still_bound(now)
 
     def _is_still_bound(self, now: int) -> bool:
-        """Return whether the promise binds a node that is let go. An assumed one does not if a majority knew of the request to leave."""
+        """Return whether the promise still binds a node that has been let go.
+
+        An assumed promise (one that follows from the options and was never stated) does not, if a majority knew of the
+        shutdown request.
+        """
         return (self._cluster.promises.is_stated or self._own_promise.leaves_serving) and self._own_promise.is_bound(
             now
         )
 
     def _go(self, now: int) -> None:
+        """Leave the cluster. Reboot instead if services still run and the other nodes may rely on this node's promise."""
         is_bound = self._is_still_bound(now)
         self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
         self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
-        running = " ".join(
-            self._executor.services()
-        )  # left alone, and remembered by the others: no watchdog is to end it
+        # These services are left running, and the other nodes remember them. The watchdog must not reset the node for
+        # them.
+        running = " ".join(self._executor.services())
         is_known = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
         if running and is_bound and not is_known:
             self._out.do(

@@ -1,38 +1,41 @@
-"""The silence after which any node may still go: the token by which waits for lost nodes are counted.
+"""Tracks the longest token timeout that any node may still be using. The waits for lost nodes are computed from it.
 
-A node may work by a former, longer token for a while after a change of the settings is over: its engine follows the log, and one that
-was lost at that moment never heard of it. So a longer token counts on until all engines have followed, and for as long as somebody is
-lost who may go by it.
+As in Corosync, the token is the time of silence after which a node is declared lost.
+
+After a change of the settings has finished, a node may use the former, longer token for a while: its engine (the
+membership process) learns of the change only after the log has it, and a node that was lost at that moment never learns
+of it. So the longer token stays in effect until all engines have switched, and for as long as a node is lost that may
+still use it.
 """
 
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
 
-FOLLOWS_NS = 60 * SECOND  # by then every engine works by what was agreed, or tells that it does not
+FOLLOWS_NS = 60 * SECOND  # by then each engine uses the agreed token, or has reported that it does not
 
 
 class EffectiveToken:
-    """`token_ms` is the longest that counts."""
+    """Holds the effective token, `token_ms`: the longest one that a node may still be using."""
 
     def __init__(self, token_ms: int) -> None:
         self.token_ms = self._agreed_ms = token_ms
-        self._until = 0
+        self._until = 0  # a former, longer token counts at least until this time, in ns
 
     def agreed(self, token_ms: int, now: int) -> None:
-        """Note that the cluster has agreed on this token."""
+        """Record that the cluster has agreed on this token."""
         if token_ms < self._agreed_ms:
             self._until = now + FOLLOWS_NS
         self._agreed_ms = token_ms
         self.token_ms = max(self.token_ms, token_ms)
 
     def recall(self, token_ms: int, now: int) -> None:
-        """What counted for an earlier manager of this boot."""
+        """Restore the token that was in effect for a previous manager in this boot."""
         if token_ms > self.token_ms:
             self.token_ms, self._until = token_ms, now + FOLLOWS_NS
 
     def pass_time(self, now: int, *, is_somebody_lost: bool) -> bool:
-        """Whether a shorter one counts from now on."""
+        """Switch to the agreed, shorter token if that is safe now. Return whether the effective token has changed."""
         if self.token_ms == self._agreed_ms or now < self._until or is_somebody_lost:
             return False
         self.token_ms = self._agreed_ms

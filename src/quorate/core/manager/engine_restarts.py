@@ -1,12 +1,14 @@
-"""Lost nodes that are expected back: the machine is alive, and only its engine has ended.
+"""Decides which lost nodes are expected back, because their machine is alive and only their engine has exited.
 
-A killed engine is started again within a moment, and its node is healthy. Signs of that are a kernel that refuses heartbeats (no
-process takes them), a new run of the engine, and the old one's good-bye. Nothing comes from a machine without power, nor from an
-engine that hangs: these are not waited for.
+The engine is the process that provides membership and messaging. A killed engine is restarted within moments, and its
+node is healthy, so the node is spared: it is neither fenced nor presumed off for a while. The signs of such a restart
+are a kernel that refuses heartbeats (no process receives them), a new run of the engine, and the old engine's goodbye
+message. A machine without power and a hung engine give no signs, and are not waited for.
 
-Kept here: the signs and the losses of each node's engine. The wait is counted from the loss, and on over further losses as long as the node
-has not been steady in between. A node whose engine is changed is spared until the time that was set for that, with signs or without
-(`settings/switching`). How long both waits last is in `arbitration/lost_node_waits`.
+This module keeps the signs and the losses of each node's engine. The wait counts from the loss, and accumulates over
+further losses unless the node has been stable in between. A node whose engine is being changed for another kind is
+spared until the time set for that change, with or without signs (`settings/switching`). `arbitration/lost_node_waits`
+defines the length of both waits.
 """
 
 from __future__ import annotations
@@ -18,68 +20,73 @@ import msgspec
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.quorum.conditions import Presence, is_present, settled_by
 
-REFUSED = "refused"  # code of the driver's Diagnosis: a peer's kernel refuses heartbeats
+REFUSED = "refused"  # the `Diagnosis` code for a peer whose kernel refuses heartbeats
 
 
 class _Engine(msgspec.Struct):
-    """What is known of the losses of one node's engine. `sign_at` is the last sign that the machine is alive without it. `spent_ns` and
-    `ends` count since it was steady last. A loss before `changes_until` is not its fault."""
+    """The loss history of one node's engine. Times are in ns."""
 
-    sign_at: int | None = None
-    lost_at: int | None = None
-    back_at: int | None = None
-    spent_ns: int = 0
-    ends: int = 0
-    changes_until: int = 0
+    sign_at: int | None = None  # the last sign that the machine is alive without its engine
+    lost_at: int | None = None  # when the current loss began; None while the node is not lost
+    back_at: int | None = None  # when the node last came back
+    spent_ns: int = 0  # the total length of its past losses since it was last stable
+    ends: int = 0  # the number of losses since it was last stable
+    changes_until: int = 0  # a loss before this time is due to a planned engine change
 
     @property
     def spared_by_change_until(self) -> int:
-        """The end of the change of the engine in which the node was lost; 0 if it was lost in none."""
+        """The end of the engine change during which the node was lost, or 0 if it was not lost during one."""
         return self.changes_until if self.lost_at is not None and self.lost_at < self.changes_until else 0
 
 
 class EngineRestarts:
-    """Decides which lost nodes are spared because they are expected back. `names` are these nodes; `version` grows when they change.
-    `latest` says until when each is spared, if signs come all the while."""
+    """Decides which lost nodes are spared because they are expected back."""
 
     def __init__(self) -> None:
-        self.names: tuple[str, ...] = ()
-        self.version = 0
-        self.latest: dict[str, int] = {}
+        self.names: tuple[str, ...] = ()  # the nodes that are spared now
+        self.version = 0  # grows whenever `names` changes
+        self.latest: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
         self._engines: dict[str, _Engine] = {}
 
     def sign(self, node: str, at: int) -> None:
+        """Record a sign that the node's machine is alive without its engine."""
         engine = self._engines.setdefault(node, _Engine())
         engine.sign_at = max(engine.sign_at or 0, at)
 
     def expect(self, node: str, until: int) -> None:
-        """Expect the loss of a node that is here, because its engine will be replaced. That is not its fault, whatever has been. What
-        `changes` was told holds."""
+        """Expect the loss of a member whose engine is about to be replaced.
+
+        The loss is planned, so the node's earlier losses are forgotten. A deadline from `expect_engine_change` stays in
+        effect.
+        """
         former = self._engines.get(node, _Engine())
         self._engines[node] = _Engine(sign_at=until, changes_until=former.changes_until)
 
     def changes(self, node: str, until: int) -> None:
-        """Expect the loss of a node, as `expect` does, because all nodes get another engine. Until `until` it may be without a group and
-        keep what it runs."""
+        """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
+
+        Until `until` the node may be without a membership and keep its services.
+        """
         self._engines[node] = _Engine(changes_until=until)
 
     def changing(self) -> tuple[tuple[str, int], ...]:
-        """What `changes` was told, for a manager that is started again meanwhile."""
+        """Return the deadlines given to `expect_engine_change`, by node, so that a restarted manager can restore them."""
         return tuple(
             (name, engine.changes_until) for name, engine in sorted(self._engines.items()) if engine.changes_until
         )
 
     def look(self, presences: Mapping[str, Presence], patience_ns: int, now: int) -> int | None:
-        """Bring `names` up to date; when to look again, None while nobody is spared."""
+        """Update `names` and `latest`. Return the time of the next check, or None if no node is spared."""
         for name, engine in list(self._engines.items()):
             presence = presences.get(name, Presence.UNSEEN)
             if presence is Presence.LOST and engine.lost_at is None:
                 self._is_lost(engine, now)
             elif is_present(presence) and engine.lost_at is not None:
                 engine.spent_ns += now - engine.lost_at if engine.lost_at >= engine.changes_until else 0
-                engine.lost_at, engine.back_at, engine.sign_at = None, now, None  # a sign explains one loss
+                # a sign explains only one loss
+                engine.lost_at, engine.back_at, engine.sign_at = None, now, None
             elif settled_by(presence) is not None:
-                self._engines[name] = _Engine()  # it has been off, and begins anew
+                self._engines[name] = _Engine()  # the node is known to have stopped, so reset its history
         ends = {
             name: self._end(engine, patience_ns)
             for name, engine in sorted(self._engines.items())
@@ -94,6 +101,7 @@ class EngineRestarts:
 
     @staticmethod
     def _is_lost(engine: _Engine, now: int) -> None:
+        """Record a new loss. Reset the counters first if the node has been stable for long enough."""
         if engine.back_at is None or now - engine.back_at >= waits.STEADY_NS:
             engine.spent_ns = engine.ends = 0
         engine.lost_at = now
@@ -101,7 +109,7 @@ class EngineRestarts:
 
     @staticmethod
     def _latest(engine: _Engine, patience_ns: int) -> int:
-        """The time until which a node is spared, if signs come all the while."""
+        """Return the time until which a node is spared if the signs keep coming."""
         if engine.lost_at is None or engine.sign_at is None:
             return engine.spared_by_change_until
         return max(
@@ -110,7 +118,7 @@ class EngineRestarts:
 
     @staticmethod
     def _end(engine: _Engine, patience_ns: int) -> int:
-        """The time until which a node is spared by the signs that have come."""
+        """Return the time until which a node is spared, given the signs so far."""
         if engine.lost_at is None or engine.sign_at is None:
             return engine.spared_by_change_until
         return max(

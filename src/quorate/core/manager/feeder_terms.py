@@ -1,7 +1,11 @@
-"""Tells the feeder what it must know: the promise, whether services may run here, and which answers renew the node.
+"""Sends the feeder its terms: this node's promise, whether services may run here, and which answers count as a renewal.
+
+The feeder is the real-time process that feeds the watchdog. It enforces the node's promise to run no services once a
+set time has passed since the last renewal. A renewal is an answer from a majority of the votes.
 
 The terms come first among the effects of an event, so the feeder knows of a start before the agent runs (rule 2 of
-docs/decisions/0500-self-fencing-promises.md). With Corosync this part also gets the renewals, because no heartbeats of ours carry them.
+docs/decisions/0500-self-fencing-promises.md). With Corosync this module also obtains the renewals, because quorate's
+own heartbeats, which otherwise carry them, are not used.
 """
 
 from __future__ import annotations
@@ -40,13 +44,17 @@ def is_start(effect: fx.Effect) -> bool:
 def refusal_event(
     key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int
 ) -> ev.AgentExited | None:
-    """Return what the driver tells the manager in place of running the start with this key, or None if it may run it."""
+    """Return the event that the driver gives the manager instead of running the start with this key, or None if the
+    start may run.
+    """
     reason = start_refusal(terms, renewals, feeder, now)
     return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, said=reason, is_refused=True)
 
 
 class FeederLink(ManagerPart):
-    """Builds the feeder's terms after each event."""
+    """The part of the manager that builds the feeder's terms after each event, and sends the renewal pings with
+    Corosync.
+    """
 
     EVENTS = (ev.AgentExited, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
     TIMERS = (PING_TIMER,)
@@ -64,17 +72,16 @@ class FeederLink(ManagerPart):
         self._arbitration = arbitration
         self._executor = executor
         self._settings = settings
-        self.found_at: int | None = (
-            None  # as in `FeederTerms`; None until this run of the cluster software has told the feeder anything
-        )
-        self.had_quorum = False
-        self._terms: FeederTerms | None = None
+        # As in `FeederTerms`. It is None until this run of the cluster software has sent the feeder any terms.
+        self.found_at: int | None = None
+        self.had_quorum = False  # this node has had quorum at least once
+        self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
-        self._activity_seen: object = None
-        self._ping: tuple[entries.Noted, int] | None = None  # the one under way, and when it was sent
-        self._returned_ping_at = 0  # when the last ping was sent that came back in this view
+        self._activity_seen: object = None  # the cache key for `_has_services`
+        self._ping: tuple[entries.Noted, int] | None = None  # the ping in flight, and when it was sent
+        self._returned_ping_at = 0  # the send time of the last ping that came back in this view
         self._next_ping_at = 0
-        self._peers: tuple[tuple[int, int], ...] = ()
+        self._peers: tuple[tuple[int, int], ...] = ()  # (node id, send time of the last ping it answered)
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -91,7 +98,9 @@ class FeederLink(ManagerPart):
         return ()
 
     def terms(self, effects: Sequence[fx.Effect], now: int) -> list[fx.Effect]:
-        """Return the effect that tells the feeder the terms, if they have changed. `effects` are the others of the same event."""
+        """Return the effect that sends the feeder its terms, if they have changed. `effects` are the other effects of
+        the same event.
+        """
         cluster, former = self._cluster, self._terms
         if (seen := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
             self._activity_seen, self._has_services = (
@@ -128,6 +137,7 @@ class FeederLink(ManagerPart):
         return [] if self._terms == former else [fx.TellFeeder(terms=self._terms)]
 
     def _rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
+        """Return the rule by which the feeder counts the votes of one electorate, with node ids instead of names."""
         ids = {name: record.id for name, record in self._cluster.state.nodes.items() if record.id}
         ids |= {name: node_id for name, node_id, _ in self._cluster.configuration.nodes}
         return VoteRule(
@@ -140,6 +150,7 @@ class FeederLink(ManagerPart):
 
     @property
     def _pings(self) -> bool:
+        """Whether renewals come from pings through the log, which is the case with Corosync."""
         return self._settings.running_engine == "corosync"
 
     def _send_ping(self, now: int) -> list[Output]:
@@ -152,9 +163,11 @@ class FeederLink(ManagerPart):
         return [fx.Log(entry=self._ping[0]), fx.SetTimer(name=PING_TIMER, at=now + PING_NS)]
 
     def _on_ping_returned(self, sent_at: int) -> None:
-        """Count the ping before this one as answered by every node of the view.
+        """Count the previous ping as answered by every node of the view.
 
-        A node sends only while it has Totem's token. Between two pings that follow each other, the token has passed all the others."""
+        A node can send only while it has Totem's token. So between two consecutive pings, the token has passed all
+        other nodes.
+        """
         view = self._cluster.log.view
         if self._returned_ping_at and view is not None:
             self._peers = tuple((node, self._returned_ping_at) for node in view.nodes)

@@ -1,4 +1,8 @@
-"""What the engine has said of its links, keys and views: kept for the status, and reported in this node's log."""
+"""Keeps what the engine (the membership and messaging process) reports about its links and keys, for the cluster
+status.
+
+Link changes, diagnoses and view (membership) changes are also written to this node's system log.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,7 @@ from .cluster import KnownCluster, Outputs
 
 
 class LinkFacts(ManagerPart):
-    """Keeps what the engine has last said of its links and keys. `links` has the last word on each link, by peer and name; `turns` counts
-    how often one has come or gone. `status` and `keys` are None until the engine has told them."""
+    """The part of the manager that keeps the engine's latest reports on links and keys."""
 
     EVENTS = (
         group.LinkChanged,
@@ -28,10 +31,10 @@ class LinkFacts(ManagerPart):
     def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
         self._cluster = cluster
         self._out = out
-        self.links: dict[tuple[int, str], group.LinkChanged] = {}
-        self.turns = 0
-        self.status: group.EngineStatus | None = None
-        self.keys: group.KeyState | None = None
+        self.links: dict[tuple[int, str], group.LinkChanged] = {}  # the last event, by (peer id, link name)
+        self.turns = 0  # how often a link has gone up or down
+        self.status: group.EngineStatus | None = None  # None until the engine has reported it
+        self.keys: group.KeyState | None = None  # None until the engine has reported it
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         name_of, report = moment.name_of, self._out.report

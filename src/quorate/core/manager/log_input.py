@@ -1,4 +1,8 @@
-"""The parts that stand next to the log: one gives it the events of the engine and the disk, and one notes who serves at each entry."""
+"""Two parts of the manager that work directly with the replicated log.
+
+`LogInput` passes the events of the engine (the membership and messaging process) and of the disk to the log.
+`OwnerNotes` records which node runs which services at each entry.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from .restart_facts import RestartFacts
 
 
 class LogInput(ManagerPart):
-    """The way of events to this node's replica of the log (`core/replication`)."""
+    """Passes engine events, disk results and timers to this node's replica of the log (`core/replication`)."""
 
     EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost, group.FlowControl, group.EngineGone, ev.Saved)
     TIMERS = ("replication-",)
@@ -49,7 +53,11 @@ class LogInput(ManagerPart):
         return ()
 
     def _from_engine(self, event: group.EngineEvent, now: int) -> Sequence[Output]:
-        """A node whose state turns out to be another cluster's stops what it runs, and comes back empty."""
+        """Pass an engine event to the replica.
+
+        If the node's state turns out to belong to another cluster (it becomes an "outcast"), the node stops its
+        services and then joins again without them.
+        """
         replica = self._cluster.log
         was_outcast = replica.is_outcast
         outputs = replica.handle_engine(event, now)
@@ -63,7 +71,10 @@ class LogInput(ManagerPart):
 
 
 class OwnerNotes(ManagerPart):
-    """Keeps the fencer's record of who serves (`fencing/last_owners`) in step with the log. A fence race is decided by that record."""
+    """Keeps the fencer's record of which node runs services (`fencing/last_owners`) in step with the log.
+
+    That record decides a fence race.
+    """
 
     EVENTS = (ev.Applied, group.ViewChanged, group.EngineGone, ev.Handled)
 
@@ -85,7 +96,7 @@ class OwnerNotes(ManagerPart):
         return ()
 
     def _note(self) -> None:
-        """Only where two sides may both fence."""
+        """Record the current owners. This is needed only where two partitions may both fence."""
         cluster, replica = self._cluster, self._cluster.replica
         if (
             replica is not None

@@ -1,7 +1,8 @@
-"""The last losses of nodes, and what people have said about them: for who looks at the cluster afterwards.
+"""Keeps a history of recent node losses and of the operators' decisions about them, for the cluster status.
 
-Nothing is decided by it. Each member notes what it sees. A fencing is in the replicated state; a loss that ended without one is remembered
-here alone: somebody has allowed the takeover, or the node came back.
+No decision depends on this history. Each member records what it sees itself. Fencings are kept in the replicated state,
+but a loss that ended without one, because an operator allowed the failover or the node came back, is remembered only
+here.
 """
 
 from __future__ import annotations
@@ -24,22 +25,22 @@ KEPT_MAX = 32
 
 
 class Losses(ManagerPart):
-    """Notes the losses of nodes as this member sees them."""
+    """The part of the manager that records node losses as this member sees them."""
 
     EVENTS = (ev.Applied, ev.SituationChanged)
 
     def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
-        self._known: dict[tuple[str, str, int], Loss] = {}  # by node, its boot, and which loss of it
+        self._known: dict[tuple[str, str, int], Loss] = {}  # by (node, boot id, number of the loss)
 
     @property
     def known(self) -> tuple[Loss, ...]:
-        """The oldest first."""
+        """The recorded losses, oldest first."""
         return tuple(self._known.values())
 
     def recall(self, losses: Iterable[Loss]) -> None:
-        """Take over the losses that an earlier manager has noted."""
+        """Restore the losses that a previous manager has recorded."""
         self._known = {(each.node, each.boot_id, each.loss): each for each in losses}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -51,6 +52,7 @@ class Losses(ManagerPart):
         return ()
 
     def _applied(self, event: ev.Applied, now: int) -> None:
+        """Record an operator's failover decision, or that a lost node is now presumed off."""
         entry = event.entry
         if event.rc or event.message:
             return
@@ -60,6 +62,7 @@ class Losses(ManagerPart):
             self._note(entry.node, now, lapsed_at=self._cluster.wall)
 
     def _follow(self, now: int) -> None:
+        """Record new losses, and the return of lost nodes."""
         here = {*self._cluster.situation.online, *self._cluster.situation.graced}
         for name, _ in self._arbitration.lost_at:
             self._note(name, now)
@@ -68,7 +71,9 @@ class Losses(ManagerPart):
                 self._known[key] = msgspec.structs.replace(loss, back_at=self._cluster.wall)
 
     def _note(self, name: str, now: int, **news: str | int) -> None:
-        """A node that has not been here was not lost."""
+        """Create or update the record of a node's current loss. A node that has never been a member does not count as
+        lost.
+        """
         record, wall = self._cluster.state.record(name), self._cluster.wall
         key = name, record.boot_id, record.losses
         lost_at = self._arbitration.lost_at.get((name, record.boot_id))

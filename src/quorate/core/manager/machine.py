@@ -1,10 +1,11 @@
-"""The manager: one node's machines, wired.
+"""The manager: connects the state machines ("parts") of one node.
 
-Decided here: the way of every effect to another machine or to the driver, and when the node's situation has changed. Which parts hear an
-event is in `router`. Everything else is decided by the parts.
+The manager does no I/O. A driver (the daemon or the simulator) calls `Manager.handle` with each event and executes the
+effects that it returns. `handle` routes the event to the parts, and then drains an inner queue of the outputs of the
+parts and the replicated log, in order, until it is empty. The effects for the driver keep their order.
 
-Shape of the work: `handle` runs one outer event through, then drains an inner queue of what the log and the machines produced, in order,
-until nothing is left. Effects for the driver keep their order.
+This module decides where each output goes, and when the node's situation (members, DC, and the partition's permissions)
+has changed. `router` decides which parts receive an event. The parts decide everything else.
 """
 
 from __future__ import annotations
@@ -68,19 +69,22 @@ from .watchdog_waits import WatchdogWaits
 
 
 def first_cib(configuration: ManagerConfiguration) -> Cib:
-    """The first CIB of a cluster, with its nodes and its name. It is equal on all nodes with equal settings."""
+    """Return the initial CIB of a new cluster, with its name and nodes. It is identical on all nodes that have the same
+    settings.
+    """
     cib = Cib.empty(feature_set=configuration.feature_set, cluster_name=configuration.cluster)
     options = cib.configuration.find("crm_config/cluster_property_set")
     assert options is not None
     for name, value in (
         ("have-watchdog", "false"),
         ("dc-version", f"quorate-{configuration.version}"),
-        # Pacemaker's grammar has no room for the name of the embedded engine, which a stack of old had.
+        # Pacemaker's schema cannot name the embedded engine: "heartbeat" was the name of an old cluster stack.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
+        # An upgraded, imported or restored configuration lacks this option, and so keeps its time for a clean stop.
         (
             "failover-time",
             AUTO,
-        ),  # an upgraded, imported or restored configuration lacks it, and keeps its time for a clean stop
+        ),
     ):
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
     if rests_on_fencing(configuration, "stop"):
@@ -93,12 +97,12 @@ def first_cib(configuration: ManagerConfiguration) -> Cib:
     return cib
 
 
-INNER_MAX = 100_000  # events drained for one outer event; more is a loop of our own making
+INNER_MAX = 100_000  # the most steps for one event of the driver; more means an internal loop
 _DRAINED, _ANSWERS_DUE, _HANDLED = ev.Drained(), ev.AnswersDue(), ev.Handled()
 
 
 def until_the_end(effects: list[fx.Effect]) -> list[fx.Effect]:
-    """Nothing is begun by a manager that ends: what stands after its `StopNode` is dropped, but for what it has to say."""
+    """Drop the effects that follow a `StopNode`, except reports. A manager that exits must not begin anything."""
     for i, effect in enumerate(effects):
         if isinstance(effect, fx.StopNode):
             return effects[: i + 1] + [rest for rest in effects[i + 1 :] if isinstance(rest, fx.Report)]
@@ -106,7 +110,9 @@ def until_the_end(effects: list[fx.Effect]) -> list[fx.Effect]:
 
 
 class Manager:
-    """`handle(event, now) -> effects`. One for each node and manager's run."""
+    """The state machine of one node: `handle(event, now)` returns effects. Each run of the manager process has one
+    instance.
+    """
 
     def __init__(self, configuration: ManagerConfiguration) -> None:
         node, token_ms = configuration.node, configuration.token_ms
@@ -189,8 +195,8 @@ class Manager:
         self.log_input = LogInput(
             cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
         )
-        self._told_quorate = False
-        self._situation_seen: tuple[object, ...] = ()
+        self._told_quorate = False  # the quorum state that was last reported
+        self._situation_seen: tuple[object, ...] = ()  # the inputs from which the situation was last computed
 
     @property
     def configuration(self) -> ManagerConfiguration:
@@ -210,7 +216,7 @@ class Manager:
 
     @property
     def replication(self) -> Replication | None:
-        """This node's part in the log, or None until the manager has started."""
+        """This node's replica of the log, or None until the manager has started."""
         return self._cluster.replica
 
     @property
@@ -223,6 +229,9 @@ class Manager:
         return self.departure.is_wanted
 
     def handle(self, event: ev.Outer, now: int) -> list[fx.Effect]:
+        """Handle one event of the driver, and return the effects that the driver must execute, in order. `now` is
+        BOOTTIME in ns.
+        """
         self.arbitration_inputs.pass_time(now)
         if self.effective_token.pass_time(now, is_somebody_lost=bool(self.arbitration_inputs.arbitration.facts.lost)):
             self._count_by_the_token()
@@ -239,7 +248,11 @@ class Manager:
         return until_the_end([*alerts, *effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
-        """Put before the effects what the feeder, and the next manager of this boot, must know of them."""
+        """Prepend the effects that inform the feeder (the process that feeds the watchdog) and the next manager of this
+        boot.
+
+        Both must know of a start before the agent runs.
+        """
         found_at = self.feeder_link.found_at
         terms = self.feeder_link.terms(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
@@ -252,14 +265,16 @@ class Manager:
         return [*facts, *terms, *(effect for effect in effects if not (facts and isinstance(effect, fx.SaveFacts)))]
 
     def _told_to_people(self, effects: list[fx.Effect], now: int) -> Sequence[fx.Effect]:
-        """Alerts that follow from reports: kept before anything that the reports stand beside."""
+        """Return the alert effects for the reports among `effects`. The caller puts them first, so that the alerts are
+        stored before the rest is executed.
+        """
         cluster = self._cluster
         reports = [effect for effect in effects if isinstance(effect, fx.Report)]
         told = [self.alerts.report(report, cluster.situation, now, cluster.wall, cluster.state) for report in reports]
         return [effect for each in told for effect in each]
 
     def _take_in(self, event: ev.Outer, now: int) -> None:
-        """Route an event of the driver, in the form in which the parts hear it."""
+        """Route an event of the driver, converted to the form in which the parts expect it."""
         cluster = self._cluster
         match event:
             case ev.FromEngine(event=group.Diagnosis(code=code, peer=peer)) if code == REFUSED and peer is not None:
@@ -280,6 +295,9 @@ class Manager:
                 self._route(event, now)
 
     def _route(self, event: ev.Routed, now: int) -> None:
+        """Pass an event to each part that receives it, and queue their outputs. An exception in an optional part only
+        disables that part.
+        """
         cluster = self._cluster
         moment = ClusterMoment(now, cluster.wall, cluster.state, cluster.configuration.name_of)
         for name in receivers(event):
@@ -292,6 +310,7 @@ class Manager:
                 self._out.pass_on(outputs)
 
     def _start(self, event: ev.Started, now: int) -> None:
+        """Restore the stored state, create the replica, and join the group."""
         cluster, stored = self._cluster, event.stored
         cluster.wall, cluster.local = event.wall, LocalTime(event.wall, event.zone)
         cluster.boot_id = event.boot_id
@@ -326,18 +345,20 @@ class Manager:
         replica.proposal = self._proposal
         return replica
 
-    # Methods, not closures: a checkpoint (`core/recording`) names them.
+    # The callbacks below are methods and not closures, because a checkpoint (`core/recording`) stores them by name.
 
     def _stop_ms(self, resource: str) -> int:
         return stop_ms(self._cluster.state.cib, resource)
 
     def _only_tells(self, resource: str) -> bool:
+        """Return whether the resource has `on-slow=tell`."""
         return only_tells(self._cluster.state.cib, resource)
 
     def _predict_recovery(self, monitor: entries.ActionRequest) -> Recovery:
         return predict_recovery(self._cluster.state.cib, monitor)
 
     def _outdated(self) -> tuple[str, ...]:
+        """Return the members whose release does not support remote nodes."""
         return self._cluster.log.older_than(entries.REMOTE_NODES)
 
     def _epoch(self) -> int:
@@ -347,13 +368,17 @@ class Manager:
         return bool(self.executor.services())
 
     def _active(self) -> tuple[str, ...]:
+        """Return the resources that may be active on this node."""
         return tuple(each.resource for each in self.executor.activities() if each.node == self._cluster.node)
 
     def _proposal(self) -> Agreed | None:
+        """Return the settings in this node's file if they differ from the agreed ones."""
         return self.settings.proposal
 
     def _running(self) -> tuple[str, ...]:
-        """Transition keys and fencing requests that this node has taken on and not answered in the log."""
+        """Return the keys of the actions and fencing requests that this node has accepted, and whose result is not in
+        the log yet.
+        """
         return tuple(
             sorted(
                 (*self.executor.running(), *self.hosts.running(), *(f"fence:{key}" for key in self.fencer.running()))
@@ -361,6 +386,7 @@ class Manager:
         )
 
     def _drain(self, now: int) -> None:
+        """Route the outputs in the inner queue until it is empty and the situation is stable."""
         cluster, out = self._cluster, self._out
         for _ in range(INNER_MAX):
             if not out.inner:
@@ -384,7 +410,8 @@ class Manager:
                     if self.departure.has_gone:
                         out.inner.clear()
                         return
-                case ev.Applied() | ev.Committed() | ev.EntryLost() | ev.AgentExited():  # the last: of a connection
+                # an `AgentExited` here is the result of a connection to a remote node
+                case ev.Applied() | ev.Committed() | ev.EntryLost() | ev.AgentExited():
                     self._route(output, now)
                 case ev.Situation():
                     self._route(output, now)
@@ -401,7 +428,11 @@ class Manager:
         raise InvariantError("the machines of this node keep each other busy without end")
 
     def _situation_changed(self, now: int) -> bool:
-        """Queue the new situation if it is one; also what hangs on it."""
+        """Recompute the situation, and pass it to the parts if it has changed. Otherwise let the parts do their
+        deferred work.
+
+        Return whether `_drain` has to continue.
+        """
         cluster, pass_on = self._cluster, self._out.pass_on
         if cluster.replica is None:
             return False
@@ -425,7 +456,8 @@ class Manager:
             kept = (self.settings.away_until, self.promise_records.served_in)
             self._route(_DRAINED, now)
             if (self.settings.away_until, self.promise_records.served_in) != kept:
-                self.restart_facts.keep()  # a manager that is started again in between must not take the others for lost
+                # A manager that restarts meanwhile must not consider the other nodes lost.
+                self.restart_facts.keep()
             self._route(_ANSWERS_DUE, now)
             return bool(self._out.inner) or self.settings.awaits_engine != awaits_engine
         cluster.situation = situation
@@ -440,6 +472,7 @@ class Manager:
         return True
 
     def _situation_inputs(self, awaits_engine: bool) -> tuple[object, ...]:
+        """Return the values on which the situation depends. It is recomputed only when they change."""
         cluster = self._cluster
         return (
             cluster.log.changes,
@@ -450,7 +483,7 @@ class Manager:
         )
 
     def _note_in_cib(self, situation: ev.Situation) -> None:
-        """Write the quorum and the DC into the CIB, where Pacemaker's tools look for them."""
+        """Write the quorum state and the DC into the CIB, where Pacemaker's tools expect them."""
         root = self._cluster.state.cib.root
         is_kept = situation.rights.deliberating and not situation.rights.is_disputed
         root.set("have-quorum", "1" if situation.rights.quorate or is_kept else "0")
@@ -460,6 +493,7 @@ class Manager:
             del root.attrib["dc-uuid"]
 
     def _tell_situation(self, before: ev.Situation, situation: ev.Situation) -> None:
+        """Report a new DC, and the gain or loss of quorum."""
         if situation.dc != before.dc and situation.dc is not None:
             self._out.report("notice", "dc", node=situation.dc)
         is_decided = situation.synced and not situation.rights.deliberating
@@ -472,7 +506,7 @@ class Manager:
             )
 
     def _reconfigure(self, now: int) -> None:
-        """The cluster's settings are others than before: what was made from them is made anew."""
+        """Update everything that is derived from the cluster settings after they have changed."""
         configuration = self._cluster.configuration
         self.arbitration_inputs.reconfigure(now)
         self.effective_token.agreed(configuration.token_ms, now)
@@ -480,11 +514,12 @@ class Manager:
         self._cluster.optional_parts.call("alerts", None, self.alerts.know, _names(configuration))
 
     def _count_by_the_token(self) -> None:
+        """Pass the effective token timeout to the parts that compute waits from it."""
         token_ms = self.fencer.token_ms = self.controller.token_ms = self.effective_token.token_ms
         self.arbitration_inputs.arbitration.count_by(token_ms)
         self._situation_seen = ()
 
 
 def _names(configuration: ManagerConfiguration) -> tuple[tuple[str, int], ...]:
-    """The names of the configured nodes, with the id of each."""
+    """Return the name and id of each configured node."""
     return tuple((name, node_id) for name, node_id, _ in configuration.nodes)

@@ -1,4 +1,6 @@
-"""A node that is in no view for long stops what it runs: the others may be about to take its services over."""
+"""Stops this node's services if it has had no view (agreed membership) for too long, because the other nodes may be
+about to take them over.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +18,14 @@ from .cluster import KnownCluster, Outputs
 from .departure import Departure
 from .settings import AgreedSettings
 
-NO_VIEW_STOP_NS = 5 * SECOND  # without a view for so long, this node stops what it runs
+NO_VIEW_STOP_NS = 5 * SECOND  # how long the node may be without a view before it stops its services
 NO_VIEW_TIMER = "node-no-view"
 
 
 class NoView(ManagerPart):
-    """Counts how long this node has been without a view, and stops its services when that is too long."""
+    """The part of the manager that times how long this node has had no view, and stops its services when that is too
+    long.
+    """
 
     EVENTS = (ev.Started, group.ViewChanged, group.EngineGone, ev.Handled)
     TIMERS = (NO_VIEW_TIMER,)
@@ -34,7 +38,7 @@ class NoView(ManagerPart):
         self._departure = departure
         self._executor = executor
         self._settings = settings
-        self._since: int | None = None
+        self._since: int | None = None  # since when there is no view, in ns; None while there is one
         self._timer_at: int | None = None
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -46,21 +50,24 @@ class NoView(ManagerPart):
             case group.ViewChanged():
                 self._since = None
             case group.EngineGone() if self._since is None:
-                self._since = (
-                    moment.now
-                )  # an engine that ends again and again gives no new time: the others do not wait longer either
+                # An engine that exits repeatedly does not restart the clock, because the other nodes do not wait longer
+                # either.
+                self._since = moment.now
             case ev.TimerFired():
                 return self._stop(moment.now)
         return ()
 
     def _set_timer(self) -> None:
-        """While all change their engine a node may be without a view for longer, and the others know."""
+        """Set or cancel the timer. While all nodes change their engine, a node may be without a view for longer, and
+        the others know that.
+        """
         at = None if self._since is None else max(self._since + NO_VIEW_STOP_NS, self._settings.away_until)
         if at != self._timer_at:
             self._timer_at = at
             self._out.do(fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at))
 
     def _stop(self, now: int) -> Sequence[Output]:
+        """Stop the managed services, unless there is a view again or `no-quorum-policy` lets them run."""
         replica, policy = self._cluster.log, self._cluster.options.policy
         if replica.is_synced or replica.view is not None or policy in ("ignore", "freeze"):
             return ()

@@ -1,7 +1,7 @@
-"""Keeps an exception in an optional part of the manager from ending the manager.
+"""Prevents an exception in an optional part of the manager, such as alerts, from crashing the manager.
 
-An optional part only reads the replicated state, and changes it through the log. So a node can disable one alone, and its replica stays
-identical to the others. docs/decisions/0600-optional-parts.md gives the reasons.
+An optional part reads the replicated state, and changes it only through the log. So one node can disable such a part,
+and its replica stays identical to the others. docs/decisions/0600-optional-parts.md gives the reasons.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ class OptionalParts:
     """The optional parts of one manager. A part that has raised an exception stays disabled, because its state may be half changed."""
 
     def __init__(self) -> None:
-        self.disabled: dict[OptionalPart, str] = {}  # with the error
+        self.disabled: dict[OptionalPart, str] = {}  # the error that disabled each part
         self._reports: list[fx.Effect] = []
 
     def call(

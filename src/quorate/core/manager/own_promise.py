@@ -1,7 +1,13 @@
-"""This node's own promise: what it asks the feeder to enforce, what it states in the log, and when it may keep a weaker one.
+"""Manages this node's promise to self-fence: what the feeder must enforce, what is stated in the log, and when a weaker
+promise may take effect.
 
-A stronger promise is enforced and on disk before it is stated (rule 5). A weaker one is stated first, and kept only when a majority of the
-votes has recorded it (rule 6). The rules are in docs/decisions/0500-self-fencing-promises.md.
+A promise says that the node runs no services once `off_ms` have passed since a majority of the votes last answered it.
+The feeder is the process that enforces this with the watchdog. A promise is either stated by the node in the replicated
+log, or assumed from the cluster options, as for earlier releases.
+
+A stronger promise is enforced and written to disk before it is stated (rule 5). A weaker one is stated first, and takes
+effect only when a majority of the votes has recorded it (rule 6). The rules are in
+docs/decisions/0500-self-fencing-promises.md.
 """
 
 from __future__ import annotations
@@ -29,11 +35,13 @@ from .promise_records import PromiseRecords
 from .settings import AgreedSettings
 
 RETRY_TIMER = "promise-retry"
-RETRY_NS = 200 * MILLISECOND  # before a promise that the log lost is stated again
+RETRY_NS = 200 * MILLISECOND  # the delay before a statement that the log has lost is sent again
 
 
 class OwnPromise(ManagerPart):
-    """Decides `PromiseTable.owed`, and what the feeder is requested to enforce."""
+    """The part of the manager that decides which promise binds this node (`PromiseTable.owed`), and which one the
+    feeder must enforce.
+    """
 
     EVENTS = (ev.FeederReported, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
     TIMERS = (RETRY_TIMER,)
@@ -46,16 +54,18 @@ class OwnPromise(ManagerPart):
         self._arbitration = arbitration
         self._settings = settings
         self._desired = NOTHING
+        # The cache of `_choose`: its key, the desired promise, and the assumed promise.
         self._chosen: tuple[tuple[object, ...], Promise, Promise] = (
             (),
             NOTHING,
             NOTHING,
-        )  # for what, the desired and the assumed one
-        self._statement: entries.PromiseStated | None = None  # the last one of this view
+        )
+        self._statement: entries.PromiseStated | None = None  # the last statement in this view
         self._is_sent = self._is_applied = False
         self._serial = 0
         self._retry_at = 0
-        self.leaves_serving = False  # this node is about to leave with running services, so it asks to promise nothing
+        # the node is about to leave with running services, so it asks to promise nothing
+        self.leaves_serving = False
 
     @property
     def requested(self) -> Promise:
@@ -78,9 +88,12 @@ class OwnPromise(ManagerPart):
         return ()
 
     def is_bound(self, now: int) -> bool:
-        """Return whether a later partition could still wait by this node's promise if it left now with running services.
+        """Return whether a later partition could still rely on this node's promise if the node left now with running
+        services.
 
-        A stated promise ends by a recorded statement. An assumed one ends by the departure, if a majority of the votes will know of it."""
+        A stated promise ends when a new statement is recorded. An assumed one ends with the departure, if a majority of
+        the votes will know of it.
+        """
         cluster, table = self._cluster, self._cluster.promises
         if not table.owed.off_ms or cluster.log.older_than(PROMISES):
             return False
@@ -91,7 +104,9 @@ class OwnPromise(ManagerPart):
         )
 
     def awaits_others(self, now: int) -> bool:
-        """Return whether a member still needs this node's vote for a longer promise, before the departures cost it its quorum."""
+        """Return whether a member still needs this node's vote to record a longer promise, before the shutdowns cost it
+        its quorum.
+        """
         cluster = self._cluster
         if not self._records.is_in_use or not cluster.situation.rights.quorate:
             return False
@@ -111,7 +126,9 @@ class OwnPromise(ManagerPart):
         return False
 
     def _is_last_before_quorum_loss(self, node: str) -> bool:
-        """Return whether so many nodes are shut down, or about to be, that the rest has no quorum without this one, nor it alone."""
+        """Return whether so many other nodes are shut down, or about to be, that the rest has no quorum without `node`,
+        and `node` has none alone.
+        """
         electorate = self._cluster.electorate
         if electorate.count((node,)) + electorate.arbiter_votes >= electorate.needed:
             return False
@@ -119,7 +136,9 @@ class OwnPromise(ManagerPart):
         return bool(gone) and electorate.shuts_out((node, *gone))
 
     def withdraw(self) -> list[fx.Effect]:
-        """Owe nothing any more, because this node leaves with running services. The others know that from its departure."""
+        """Drop this node's promise, because it leaves with running services. The other nodes infer that from its
+        departure.
+        """
         if not self._records.is_in_use:
             return []
         table = self._cluster.promises
@@ -127,6 +146,7 @@ class OwnPromise(ManagerPart):
         return self._records.save()
 
     def _advance(self, now: int) -> list[Output]:
+        """Update the promise that binds this node, save it, and send a pending statement."""
         cluster, table = self._cluster, self._cluster.promises
         record = table.records.get(cluster.node)
         outputs: list[Output] = []
@@ -137,9 +157,8 @@ class OwnPromise(ManagerPart):
         ):
             return outputs
         before = table.owed
-        if not record.is_assumed and not (
-            table.is_stated and table.owed.covers(record.promise)
-        ):  # this node has lost its disk
+        # If the other nodes know a stated promise that this node does not, it has lost its disk.
+        if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
             self._desired = NOTHING
@@ -164,7 +183,7 @@ class OwnPromise(ManagerPart):
         return [*self._records.save(), *outputs, *self._send(now)]
 
     def _is_configuration_known(self, now: int) -> bool:
-        """Return whether every later partition with quorum will have the options from which this node's promise is assumed."""
+        """Return whether every later quorate partition will have the options from which this node's promise is assumed."""
         return self._cluster.log.configuration_stands and self._records.is_known_to_majority(
             self._cluster.situation.online, now
         )
@@ -176,7 +195,8 @@ class OwnPromise(ManagerPart):
         is_compatible = cluster.options.failover_time_ms == COMPATIBLE
         if not table.is_stated and (is_compatible or not self._all_know_promises()):
             return []
-        if cluster.log.older_than(PROMISES):  # it could not read a statement, and waits only for the assumed time
+        # a member could not read a statement, and waits only for the assumed time
+        if cluster.log.older_than(PROMISES):
             self._desired = assumed
             return []
         self._desired = assumed if is_compatible else desired
@@ -206,17 +226,22 @@ class OwnPromise(ManagerPart):
         return []
 
     def _send(self, now: int) -> list[Output]:
+        """Submit the pending statement to the log, once the promise table is on disk."""
         if self._statement is None or self._is_sent or not self._records.is_durable or now < self._retry_at:
             return []
         self._is_sent = True
         return [fx.Log(entry=self._statement)]
 
     def _all_know_promises(self) -> bool:
+        """Return whether every voter is known to run a release that supports promises."""
         records = self._cluster.promises.records
         return all(name in records and not records[name].is_older_release for name in self._cluster.electorate.votes)
 
     def _choose(self, now: int) -> tuple[Promise, Promise]:
-        """Return the promise that the options ask for, and the assumed one. No renewal comes while all nodes change their engine."""
+        """Return the promise that the options ask for, and the assumed one.
+
+        The first is extended while all nodes change their engine, because no renewals arrive then.
+        """
         cluster = self._cluster
         key = (cluster.policy_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
         if key != self._chosen[0]:
@@ -233,7 +258,7 @@ class OwnPromise(ManagerPart):
         return desired, assumed
 
     def _enforceable(self, desired: Promise) -> Promise | None:
-        """Return as much of the desired promise as the feeder can keep, or None until it has answered."""
+        """Return as much of the desired promise as the feeder can enforce, or None until the feeder has answered."""
         if not desired.off_ms:
             return desired
         report = self._cluster.feeder_report

@@ -1,7 +1,13 @@
-"""Keeps this node's table of all nodes' promises up to date and on disk.
+"""Keeps this node's table of all nodes' self-fencing promises up to date and on disk.
 
-It decides when a promise is recorded by a majority of the votes (rule 6), which lineage the arbiters are told (rule 7), and that a node
-which was taken for off while it still serves must self-fence (rule 9). The rules are in docs/decisions/0500-self-fencing-promises.md.
+A promise says that a node runs no services once it has been cut off for a set time. It is either stated by the node in
+the replicated log, or assumed from the cluster options. A lineage is an epoch of the log in which the configuration
+could be changed. An arbiter (a tie-breaker that is not a node) records the newest lineage, and refuses its vote to
+partitions with an older one.
+
+This module decides when a promise counts as recorded by a majority of the votes (rule 6), and which lineage is
+presented to the arbiters (rule 7). It also makes a node self-fence that was presumed off while it still runs services
+(rule 9). The rules are in docs/decisions/0500-self-fencing-promises.md.
 """
 
 from __future__ import annotations
@@ -35,7 +41,7 @@ from .cluster import KnownCluster
 
 
 class PromiseRecords(ManagerPart):
-    """Maintains `KnownCluster.promises`."""
+    """The part of the manager that maintains `KnownCluster.promises`."""
 
     EVENTS = (ev.Started, ev.Applied, ev.EntryLost, ev.Saved, ev.Drained, group.ViewChanged, group.EngineGone)
 
@@ -43,19 +49,20 @@ class PromiseRecords(ManagerPart):
         self._cluster = cluster
         self._arbitration = arbitration
         self._executor = executor
-        self.version = 0  # grows with each change of the table, or of a node attribute from which a promise follows
-        self.served_in: Term | None = (
-            None  # since which term this node has run services without a break; the present one if it runs none
-        )
-        self._written = b""
-        self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's writes
-        self._assumed_for: tuple[object, ...] = ()
-        self._to_release: tuple[str, ...] = ()  # members that should promise nothing by the options
-        self._is_merged = False
-        self._stated_at: dict[str, int] = {}  # where each member's last promise stands in this view's log
-        self._stored: dict[str, int] = {}  # up to which place each member has this view's promises on disk
-        self._acknowledged = 0
-        self._is_opening = False
+        # Grows with each change of the table, or of a node attribute on which a promise depends.
+        self.version = 0
+        # The term since which this node has run services without a break, or the current term if it runs none. See
+        # `_term`.
+        self.served_in: Term | None = None
+        self._written = b""  # the encoded table as it was last saved
+        self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's disk writes
+        self._assumed_for: tuple[object, ...] = ()  # the cache key of `_assume_for_members`
+        self._to_release: tuple[str, ...] = ()  # members that should promise nothing under the options
+        self._is_merged = False  # the members' tables have been merged in this view
+        self._stated_at: dict[str, int] = {}  # by member: the index of its last promise in this view's log
+        self._stored: dict[str, int] = {}  # by member: up to which index it has the promises on disk
+        self._acknowledged = 0  # up to which index this node has reported them as stored
+        self._is_opening = False  # a `LineageOpened` entry has been submitted in this view
         self._leavers: set[str] = set()  # members that have asked to shut down
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -79,27 +86,30 @@ class PromiseRecords(ManagerPart):
 
     @property
     def is_in_use(self) -> bool:
-        """Whether this cluster has promises, or had them."""
+        """Whether this cluster uses promises, or has used them."""
         return bool(self._written) or self._cluster.configuration.self_fences
 
     @property
     def is_durable(self) -> bool:
-        """Whether the table is on disk as it was last saved."""
+        """Whether the latest write of the table has reached the disk."""
         return self._durable_key == self._write_key
 
     def assumed(self, node: str) -> Promise:
-        """Return what follows from the present options for a node that states no promise."""
+        """Return the promise that the current options imply for a node that states none."""
         cluster = self._cluster
         cib = cluster.state.cib
         return assumed_promise(cib, cluster.options, cluster.timing, node, is_unarmed=not may_be_armed(cib, node))
 
     def promise_of(self, node: str) -> Promise:
-        """Return the promise by which this partition waits for a node. One that was never met may run an earlier release."""
+        """Return the promise that determines how long this partition waits for a node.
+
+        A node that was never seen may run an earlier release, so its promise is assumed.
+        """
         record = self._cluster.promises.records.get(node)
         return self.assumed(node) if record is None else record.promise
 
     def is_recorded(self, node: str, now: int) -> bool:
-        """Return whether the node has stated a promise in this view that every later partition with quorum will know."""
+        """Return whether the node has stated a promise in this view that every later quorate partition will know."""
         index = self._stated_at.get(node)
         return index is not None and self.is_known_to_majority(
             [name for name, stored in self._stored.items() if stored >= index], now
@@ -114,9 +124,11 @@ class PromiseRecords(ManagerPart):
         return node in self._leavers or self._cluster.state.presence(node) in (Presence.LEFT, Presence.HOLDING)
 
     def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool:
-        """Return whether no later partition can have quorum without knowing what these members have on disk.
+        """Return whether every later quorate partition is certain to know what these members have on disk.
 
-        An arbiter stands in for nodes if it has confirmed the lineage that this view opened: it then refuses who lacks that lineage."""
+        An arbiter counts in place of nodes if it has confirmed the lineage that this view opened, because it then
+        refuses any partition that lacks this lineage.
+        """
         if self._have_quorum(nodes, now, lineage=-1):
             return True
         replica, electorate = self._cluster.log, self._cluster.electorate
@@ -126,7 +138,9 @@ class PromiseRecords(ManagerPart):
         return not electorate.has_majority(others) and self._have_quorum(nodes, now, lineage=replica.epoch)
 
     def open_lineage(self, nodes: Collection[str], now: int) -> list[Output]:
-        """Have this view open a lineage, if these members need an arbiter to make a majority and it has nothing to confirm yet."""
+        """Make this view open a lineage, if these members need an arbiter for a majority and there is no lineage for it
+        to confirm yet.
+        """
         replica = self._cluster.log
         if (
             self._is_opening
@@ -151,7 +165,10 @@ class PromiseRecords(ManagerPart):
         return is_quorate(self._cluster.electorate, facts)[0]
 
     def _load(self, stored: ev.StoredState) -> list[Output]:
-        """Read the table. If it is damaged, the node keeps the shortest promise that it can have made until it has stated another."""
+        """Load the table from the stored state.
+
+        If it is damaged, the node enforces the shortest promise that it can have made, until it has stated another.
+        """
         cluster = self._cluster
         cluster.promises.trusted_lineage = cluster.state.position.lineage
         if not stored.promises:
@@ -169,12 +186,16 @@ class PromiseRecords(ManagerPart):
         return []
 
     def recall_unpromised(self, node: str) -> None:
-        """Note that the former manager of this boot lost the node in maintenance mode. If that manager had a table, the table counts."""
+        """Record that the previous manager of this boot lost the node in maintenance mode. If that manager had a table,
+        the table takes precedence.
+        """
         record = PromiseRecord(promise=Promise(reason="maintenance"), is_assumed=True, is_older_release=True)
         self._cluster.promises.records.setdefault(node, record)
 
     def save(self) -> list[fx.Effect]:
-        """Write the table to disk, and put it into this node's next hello, if it has changed."""
+        """If the table has changed, write it to disk and put it into this node's next hello (its first message in a
+        view).
+        """
         table = self._cluster.promises
         data = table.encode()
         if data == self._written:
@@ -208,12 +229,18 @@ class PromiseRecords(ManagerPart):
                 self._assume(entry.node, Promise(reason="left-serving"))
 
     def _term(self) -> Term:
-        """Return the present term. A node whose disk has missed the last majority's epoch learns that epoch from the arbiter."""
+        """Return the current term: the number of the last majority's epoch, and the token of the arbiter's grant.
+
+        A node whose disk has missed the last majority's epoch learns that epoch from the arbiter.
+        """
         return max(
             self._cluster.log.epoch, self._arbitration.recorded_epoch
         ) // MAJORITY_STEP, self._arbitration.needed_token
 
     def _update(self, now: int) -> list[Output]:
+        """Bring the table up to date, save it, present the lineage to the arbiters, and acknowledge the promises that
+        are on disk.
+        """
         cluster = self._cluster
         outputs: list[Output] = []
         if not self._is_merged and (plan := cluster.log.plan) is not None:
@@ -243,6 +270,7 @@ class PromiseRecords(ManagerPart):
         return outputs
 
     def _note_still_bound(self, now: int) -> None:
+        """Update `KnownCluster.still_bound`, the members that should promise nothing but have not been released yet."""
         cluster, records = self._cluster, self._cluster.promises.records
         stated = (name for name in self._to_release if name in records and not records[name].is_assumed)
         bound = tuple(name for name in stated if records[name].promise.off_ms or self.is_unrecorded(name, now))
@@ -251,7 +279,9 @@ class PromiseRecords(ManagerPart):
         cluster.still_bound = bound if cluster.situation.synced else ()
 
     def _merge(self, plan: SyncPlan) -> list[Output]:
-        """Merge the tables of the members. A node that now learns that it was taken for off, and still serves, self-fences."""
+        """Merge the members' tables into this one. If this node now learns that it was presumed off while it ran
+        services, it self-fences.
+        """
         cluster, table = self._cluster, self._cluster.promises
         outputs: list[Output] = []
         known_expiry = table.expired.get(cluster.node)
@@ -268,9 +298,9 @@ class PromiseRecords(ManagerPart):
                 )
                 continue
             table.merge(other)
-            if (
-                name == plan.source != cluster.node
-            ):  # of a pair, the node that gives up its configuration knows all that both have done
+            # In a two-node cluster, the node that gives up its configuration knows everything that both nodes have
+            # done.
+            if name == plan.source != cluster.node:
                 gives_way = cluster.node in plan.needs and len(cluster.electorate.names) == 2
                 table.trusted_lineage = max(
                     table.trusted_lineage, hello.position.lineage if gives_way else other.trusted_lineage
@@ -281,6 +311,7 @@ class PromiseRecords(ManagerPart):
         return outputs
 
     def _services(self) -> Iterator[str]:
+        """Yield the services on this node that the promise covers."""
         return covered_services(self._cluster.state.cib, self._executor.activities())
 
     def _self_fence(self) -> list[Output]:
@@ -293,7 +324,9 @@ class PromiseRecords(ManagerPart):
         ]
 
     def _assume_for_members(self) -> None:
-        """Follow the options for each member that states no promise. What it was last assumed to promise holds when it is lost."""
+        """Derive a promise from the options for each member that states none. If the member is lost, the last assumed
+        promise applies.
+        """
         cluster, records = self._cluster, self._cluster.promises.records
         online, names = cluster.situation.online, cluster.electorate.names
         key = (cluster.policy_key(), online, self.version)
@@ -315,6 +348,7 @@ class PromiseRecords(ManagerPart):
                     del by_node[name]
 
     def _assume(self, node: str, promise: Promise) -> None:
+        """Record an assumed promise for a node, unless the same one is already recorded for this epoch."""
         replica, records = self._cluster.log, self._cluster.promises.records
         is_older = node in replica.older_than(PROMISES)
         record = PromiseRecord(
@@ -329,6 +363,9 @@ class PromiseRecords(ManagerPart):
             records[node] = record
 
     def _trust_lineage(self, now: int) -> None:
+        """Trust the current lineage once a majority of the nodes has it, or the arbiters that this partition needs have
+        confirmed it.
+        """
         cluster, table = self._cluster, self._cluster.promises
         lineage = cluster.state.position.lineage
         if lineage <= table.trusted_lineage:

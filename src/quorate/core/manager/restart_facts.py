@@ -1,4 +1,8 @@
-"""What a manager knows from before: the configuration on its disk, and the facts that an earlier manager of the same boot kept."""
+"""Restores what a manager knows from before its start, and saves what the next manager will need.
+
+There are two sources: the configuration on disk (`restore`), and the "facts" that a previous manager saved during the
+same boot (`RestartFacts`), such as which nodes are lost or fenced and which services may be running here.
+"""
 
 from __future__ import annotations
 
@@ -34,49 +38,51 @@ from .promise_records import PromiseRecords
 from .watchdog_waits import WatchdogWaits
 
 FACTS_TIMER = "node-facts"
-FACTS_DELAY_NS = 100 * MILLISECOND  # what begins and ends within this is written once
-LEASE_STEP_NS = 2 * SECOND  # the end of a lease is kept to this precision, so that not every renewal is written
+FACTS_DELAY_NS = 100 * MILLISECOND  # changes of the running services within this time are saved in one write
+LEASE_STEP_NS = 2 * SECOND  # a lease's expiry is saved with this precision, so not every renewal is written
 
 
 class _Absent(msgspec.Struct, frozen=True, array_like=True):
-    """A node that was lost, or settled since. `lost_at`: BOOTTIME ns; None once nothing is owed for it. `unmoved`: it has promised
-    nothing; only a manager of an earlier release reads that."""
+    """The saved record of a node that was lost, or has since become known to be stopped."""
 
     presence: Presence
     boot_id: str
-    losses: int
-    word: str
-    lost_at: int | None
-    unmoved: bool
+    losses: int  # how often the node has been lost
+    word: str  # the operator's decision about its failover: "now", "no" or ""
+    lost_at: int | None  # BOOTTIME ns; None once the loss has been dealt with
+    unmoved: bool  # it made no promise to self-fence; only managers of earlier releases rely on this
 
 
 class _Facts(msgspec.Struct, frozen=True, kw_only=True):
-    """What a manager that is killed and started again within one boot must know."""
+    """What a manager must know when it is killed and restarted within one boot."""
 
     boot_id: str
-    seen_all: bool
+    seen_all: bool  # all nodes have been seen, for `wait_for_all`
     absent: dict[str, _Absent]
-    ring: tuple[int, int]  # of the view in which the losses were counted
+    ring: tuple[int, int]  # the id of the view in which the losses were timed
     quorate: bool
     last_dc: str | None = None
     activities: tuple[entries.ActionRequest, ...] = ()  # what this node may be running
-    counts: Counts = ()
-    is_outcast: bool = False
-    token_ms: int = 0  # the longest that counted
+    counts: Counts = ()  # the nodes' voting settings, as in `Replica.counts`
+    is_outcast: bool = False  # this node's state belongs to another cluster
+    token_ms: int = 0  # the effective (longest) token timeout
     losses: tuple[Loss, ...] = ()
-    changing: tuple[
-        tuple[str, int], ...
-    ] = ()  # nodes that get another engine, and until when they may be away (BOOTTIME ns)
-    found_at: int | None = None  # these two as in `FeederLink`
+    # The nodes that change to another engine, and until when they may be offline (BOOTTIME ns).
+    changing: tuple[tuple[str, int], ...] = ()
+    found_at: int | None = None  # this field and the next are as in `FeederLink`
     had_quorum: bool = False
     served_in: Term | None = None  # as in `PromiseRecords`
-    exclusive_until: int | None = -1  # as in `Continuity`; -1: of an earlier release
-    view: group.View | None = None  # these two as in `WatchdogWaits`
+    exclusive_until: int | None = -1  # as in `Continuity`; -1 if an earlier release saved the facts
+    view: group.View | None = None  # this field and the next are as in `WatchdogWaits`
     left_at: dict[int, int] = {}
 
 
 def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> None:
-    """The configuration from the disk; the position is that of what is really here: a lineage is claimed only with all of it."""
+    """Load the stored configuration and its journal into `state`.
+
+    The log position reflects what was really loaded: the node claims a lineage (an epoch of the configuration's
+    history) only if it has all of its changes.
+    """
     if stored.report:
         out.report("error", "stored-state", text=stored.report)
     if stored.cib is None:
@@ -99,7 +105,10 @@ def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> Non
 
 
 class RestartFacts(ManagerPart):
-    """Keeps the facts that the next manager of this boot needs: `recall` at the start, `keep` when one of them may have changed."""
+    """The part of the manager that saves the facts which the next manager of this boot needs.
+
+    Call `load` at the start, and `save` whenever one of the facts may have changed.
+    """
 
     EVENTS = (ev.Applied, ev.EntryLost, ev.Handled)
     TIMERS = (FACTS_TIMER,)
@@ -126,8 +135,8 @@ class RestartFacts(ManagerPart):
         self._records = records
         self._feeder_link = feeder_link
         self._watchdog_waits = watchdog_waits
-        self._kept = b""
-        self._is_due = False
+        self._kept = b""  # the encoded facts as they were last saved
+        self._is_due = False  # the timer for a delayed save is running
         self._activity_seen = 0
         self._has_resumed = False
         self._activities: tuple[entries.ActionRequest, ...] = ()
@@ -137,7 +146,7 @@ class RestartFacts(ManagerPart):
             case ev.Handled():
                 self._note_activities(moment.now)
             case ev.Applied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
-                self.keep()  # no situation changes by a "no"
+                self.keep()  # a "no" does not change the situation, so nothing else would save it
             case ev.Applied(entry=entries.ArbiterGrant()) if self._arbitration_inputs.arbitration.needed_token:
                 self.keep()
             case ev.TimerFired():
@@ -147,7 +156,11 @@ class RestartFacts(ManagerPart):
         return ()
 
     def recall(self, event: ev.Started, now: int) -> None:
-        """Who is settled, whether all were seen, what runs here."""
+        """Restore the previous manager's facts: the state of the absent nodes, whether all nodes were seen, and what
+        runs here.
+
+        Facts from another boot are ignored.
+        """
         self._kept = event.facts
         if not event.facts:
             return
@@ -184,14 +197,17 @@ class RestartFacts(ManagerPart):
         record.presence, record.boot_id = absent.presence, absent.boot_id
         record.losses, record.word = absent.losses, absent.word
         record.id = dict(self._cluster.log.identity.nodes).get(name, record.id)
-        write_node_state(state, name)  # without one the scheduler takes it for never seen, and has it fenced
+        # Without a `node_state` element, the scheduler would treat the node as never seen and have it fenced.
+        write_node_state(state, name)
         if absent.lost_at is not None:
             self._arbitration_inputs.arbitration.lost_at[name, absent.boot_id] = absent.lost_at
         if absent.unmoved:
             self._records.recall_unpromised(name)
 
     def resume(self) -> None:
-        """Tell the executor what runs on from an earlier manager, when this manager has the cluster's state for the first time."""
+        """Tell the executor which services still run from a previous manager. This is done once, when this manager
+        first has the cluster's state.
+        """
         if self._has_resumed:
             return
         self._has_resumed = True
@@ -199,29 +215,41 @@ class RestartFacts(ManagerPart):
         self._executor.resume(active_on(cib, node) if is_replaced(cib, node) else {}, last_call(cib))
 
     def keep(self) -> None:
-        """The facts, when they have changed."""
+        """Save the facts if they have changed."""
         self._out.do(*self._changed_facts())
 
     def before_start(self) -> list[fx.Effect]:
-        """Return the effect that keeps the facts at once. The next manager must tell the feeder of a service that this one begins."""
+        """Return the effect that saves the facts immediately, before a service starts.
+
+        The next manager must be able to tell the feeder (the process that feeds the watchdog) about a service that this
+        one starts.
+        """
         self._activities = self._executor.activities()
         return self._changed_facts()
 
     def _changed_facts(self) -> list[fx.Effect]:
+        """Return the effect that saves the facts, or nothing if they are unchanged."""
         facts, kept = self._facts(self._activities), self._kept
         self._kept = facts
         return [] if facts == kept else [fx.SaveFacts(data=facts)]
 
     def of_the_end(self, *, is_expected: bool, spared: Collection[str] | None = None) -> fx.SaveFacts:
-        """The cluster software ends, so that it will not hear what becomes of the others: who is off, and who may be serving, it has to
-        find out anew when it is started again. `is_expected`: nobody counts on this node's end any more. `spared`: all else will have been
-        stopped by then; None: what runs runs on."""
+        """Return the effect that saves the facts when the cluster software stops on this node.
+
+        The node will not hear what happens to the other nodes, so after its next start it has to find out again which
+        are off and which may be running services.
+
+        `is_expected` says that no node relies on this one to self-fence any more.
+        `spared` names the services that keep running, when all others will have been stopped. If it is None, all keep
+        running.
+        """
         stays = tuple(each for each in self._executor.activities() if spared is None or each.resource in spared)
         return fx.SaveFacts(data=self._facts(stays, ends=True, is_expected=is_expected))
 
     def _facts(
         self, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False, is_expected: bool = False
     ) -> bytes:
+        """Return the encoded facts. `is_exiting` leaves out those that become stale when the cluster software stops."""
         cluster, replica, arbitration_inputs = self._cluster, self._cluster.log, self._arbitration_inputs
         lost_at, exclusive_until = (
             arbitration_inputs.arbitration.lost_at,
@@ -260,7 +288,9 @@ class RestartFacts(ManagerPart):
         )
 
     def _note_activities(self, now: int) -> None:
-        """A manager that is started again must know what this one was running, should it find no group."""
+        """Schedule a save if the running services have changed. A restarted manager must know them even if it finds no
+        cluster to join.
+        """
         if self._is_due or self._executor.activity_changes == self._activity_seen:
             return
         self._activity_seen = self._executor.activity_changes

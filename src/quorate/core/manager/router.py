@@ -1,7 +1,7 @@
-"""The router: which parts of the manager hear an event, and in which order.
+"""Routes events: lists which parts of the manager receive an event, and in which order.
 
-Each part names its own events and timers (`core/parts`). Only the order is decided here. It is one order for all events, and the effects
-of the parts follow it. So a recording is replayed exactly only while the order stays.
+Each part declares its own events and timers (`core/parts`), so only the order is decided here. It is the same for all
+events, and the parts' effects follow it. A recording therefore replays exactly only as long as the order is unchanged.
 """
 
 from __future__ import annotations
@@ -37,13 +37,13 @@ from .upkeep import Members, Safety
 from .waiting_for import WaitingFor
 from .watchdog_waits import WatchdogWaits
 
-PARTS: Mapping[str, type[ManagerPart]] = {  # by the attribute of the manager
+PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `Manager`
     "link_facts": LinkFacts,
     "requests": Requests,
     "arbitration_inputs": ArbitrationInputs,
     "watchdog_waits": WatchdogWaits,
     "promise_records": PromiseRecords,
-    "own_promise": OwnPromise,  # after the records, from which it follows
+    "own_promise": OwnPromise,  # after the records, on which it depends
     "feeder_link": FeederLink,
     "safety": Safety,
     "members": Members,
@@ -52,18 +52,18 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # by the attribute of the manager
     "departure": Departure,
     "attributes": Attributes,
     "executor": Executor,
-    "hosts": Hosts,  # after the executor, which says at the start what was connected
+    "hosts": Hosts,  # after the executor, which reports at the start what was connected
     "absent": Absent,
     "owner_notes": OwnerNotes,
-    "fencer": Fencer,  # before the controller, which asks it for fencings in the same situation
+    "fencer": Fencer,  # before the controller, which requests fencings from it in the same situation
     "controller": Controller,
     "alerts": Alerts,
     "waiting_for": WaitingFor,
     "losses": Losses,
-    "restart_facts": RestartFacts,  # after all whose facts it keeps
+    "restart_facts": RestartFacts,  # after all parts whose facts it saves
     "option_dates": OptionDates,
     "no_view": NoView,
-    "log_input": LogInput,  # last: the others still need the view that ends
+    "log_input": LogInput,  # last, because the other parts still need the view that is ending
 }
 
 _BY_EVENT = {kind: tuple(name for name, part in PARTS.items() if kind in part.EVENTS) for kind in get_args(ev.Routed)}
@@ -71,7 +71,7 @@ _BY_TIMER = tuple((part.TIMERS, name) for name, part in PARTS.items() if part.TI
 
 
 def receivers(event: ev.Routed) -> tuple[str, ...]:
-    """The names of the parts that hear the event, in their order."""
+    """Return the names of the parts that receive the event, in order."""
     return _of_timer(event.name) if type(event) is ev.TimerFired else _BY_EVENT[type(event)]
 
 

@@ -1,10 +1,12 @@
-"""Signs that a node outside the cluster is alive, and what keeps it out.
+"""Signs of life: evidence that a node outside the cluster is alive, and hints at what keeps it from joining.
 
-Each member notes what it sees of the absent nodes (`host/manager/absent_nodes`) and tells all by a private attribute of its own, so a
-person's word is judged alike wherever it is typed. What arbiters have granted, every member knows from the log.
+Each member probes the absent nodes (`host/manager/absent_nodes`) and publishes what it sees in a private node
+attribute. So an operator's claim that a node is off is checked in the same way on every node. An arbiter (a tie-breaker
+that is not a node) that has granted its vote to an absent node is a sign too; every member knows such grants from the
+log.
 
-Decided here: what counts as a sign, and of what it tells the cause. A member of an earlier release tells nothing; then the others' signs
-are all there is.
+This module decides what counts as a sign, and which sign best explains the cause. A member with an earlier release
+publishes nothing, so only the other members' signs count then.
 """
 
 from __future__ import annotations
@@ -22,7 +24,9 @@ from quorate.model.sentences import Sentence, say
 from .cluster import KnownCluster
 
 ATTRIBUTE = "#signs-of-life"
-_WORDS = {  # what shows it, and what to do; what tells more of the cause stands first
+# For each kind of sign, the message codes of its description and its remedy. The kinds that say most about the cause
+# come first.
+_WORDS = {
     "key": ("manager.life-key", "manager.mend-key"),
     "engine": ("manager.life-engine", "manager.mend-engine"),
     "packets": ("manager.life-packets", "manager.mend-packets"),
@@ -32,35 +36,39 @@ _WORDS = {  # what shows it, and what to do; what tells more of the cause stands
     "answers": ("manager.life-answers", "manager.mend-answers"),
 }
 KINDS = tuple(_WORDS)
-_SHUT_OUT = ("key", "engine", "packets")  # the cluster's software runs there, and cannot join
-_KEYS = ("wrong-key", "key-epoch")
+# the kinds which show that the cluster software runs there but cannot join
+_SHUT_OUT = ("key", "engine", "packets")
+_KEYS = ("wrong-key", "key-epoch")  # the engine's diagnosis codes for a cluster key that does not match
 
 
 class Sign(msgspec.Struct, frozen=True, kw_only=True):
-    """A sign that `node`, which is outside the cluster, is alive. `link` is where it was seen, or the name of the arbiter that has granted
-    it its vote. `address` is the node's address there."""
+    """A sign that `node`, which is outside the cluster, is alive."""
 
-    kind: str
+    kind: str  # one of `KINDS`
     node: str
-    link: str = ""
-    address: str = ""
+    link: str = ""  # the link on which it was seen, or the arbiter that granted the node its vote
+    address: str = ""  # the node's address on that link
 
     @property
     def said(self) -> Sentence:
+        """The localized description of the sign."""
         return say(_WORDS[self.kind][0], link=self.link, address=self.address)
 
     @property
     def remedy(self) -> Sentence:
+        """The localized advice on how to let the node join."""
         return say(_WORDS[self.kind][1], node=self.node)
 
 
 def kind_of(code: str) -> str:
-    """The kind of sign for packets that the engine could not use, by the code of its diagnosis."""
+    """Return the kind of sign for packets that the engine could not use, given the code of its diagnosis."""
     return "key" if code in _KEYS else "engine" if code == "other-engine" else "packets"
 
 
 def written(signs: Iterable[Sign]) -> str | None:
-    """The signs as the value of an attribute, or None if there is none. The first of each kind is enough."""
+    """Return the signs as the value of the node attribute, or None if there are none. Only the first sign of each kind
+    is kept for a node.
+    """
     found = {
         (each.node, KINDS.index(each.kind)): each for each in sorted(signs, key=lambda each: each.link, reverse=True)
     }
@@ -68,7 +76,7 @@ def written(signs: Iterable[Sign]) -> str | None:
 
 
 def read(text: str) -> Iterator[Sign]:
-    """What a newer release may add is passed over."""
+    """Yield the signs in an attribute value. Items that a newer release may add are skipped."""
     for word in text.split():
         kind, *rest = word.split("|")
         if kind in KINDS and len(rest) == 3:
@@ -76,13 +84,19 @@ def read(text: str) -> Iterator[Sign]:
 
 
 class Signs:
+    """Looks up the signs of life that the members and the arbiters have reported."""
+
     def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
 
     def of(self, name: str) -> Sign | None:
-        """The one that tells most of why this node is not in the cluster; None while it is, or where nothing speaks against its being off.
-        Of a node that is known to have stopped only its cluster software is one: its machine may well be on."""
+        """Return the sign that best explains why a node is not in the cluster, or None if it is a member or shows no
+        sign of life.
+
+        For a node that is known to be stopped (fenced, confirmed off, expired or cleanly shut down), only signs of its
+        cluster software count, because its machine may well be on.
+        """
         presence = self._cluster.state.presence(name)
         if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.GRACED):
             return None
@@ -91,12 +105,16 @@ class Signs:
         return min(found, key=lambda each: KINDS.index(each.kind), default=None)
 
     def is_seen(self, name: str) -> bool:
-        """Whether anything shows that the machine of a node runs that no device, no person and no goodbye has declared off. One whose
-        right has lapsed may run on."""
+        """Return whether a lost node shows any sign that its machine is running.
+
+        This includes a node that is only presumed off (`LAPSED`), because it may still be running. It excludes nodes
+        that a fence device, an operator or a clean shutdown has declared off.
+        """
         presence = self._cluster.state.presence(name)
         return presence in (Presence.LOST, Presence.LAPSED) and any(each.node == name for each in self._seen())
 
     def _seen(self) -> Iterator[Sign]:
+        """Yield the signs that this node and the online members have published, and those from arbiters' grants."""
         situation, cib = self._cluster.situation, self._cluster.state.cib
         for member in dict.fromkeys((self._cluster.node, *situation.online)):
             yield from read(known_attribute(cib, member, ATTRIBUTE) or "")

@@ -1,4 +1,8 @@
-"""The situation as it is at this moment: who is here, who is DC, which rights this side has."""
+"""Computes the node's current `Situation`: which nodes are present, which is the DC, and what this partition may do.
+
+The partition's `rights` are its permissions to keep services, to fence, to change the configuration and to take over
+services. This module also has the timer that wakes the manager when a date rule changes the cluster options.
+"""
 
 from __future__ import annotations
 
@@ -32,9 +36,15 @@ def situation_now(
     seeks_engine: bool = False,
     awaits_engine: bool = False,
 ) -> ev.Situation:
+    """Return the situation that follows from the replicated state, the arbiters' verdicts and the lost nodes' promises.
+
+    `seeks_engine` says that this node has yet to search for the others on another engine. `awaits_engine` says that all
+    nodes are changing their engine and this node has not switched yet.
+    """
     replica, electorate, presences = cluster.log, cluster.electorate, cluster.state.presences
     policy = cluster.options.policy
-    # a DC stands once a majority (or everybody) is synced: before that, rights would flap with each member's disk
+    # A DC is chosen once a majority (or every member) is synced. Before that, the permissions would flap as each member
+    # finishes its disk write.
     synced = replica.is_synced and replica.dc is not None
     if not synced or replica.view is None:
         nobody = rights(
@@ -58,8 +68,8 @@ def situation_now(
             standing=arbitration_inputs.standing(now),
             disputed=bool(replica.differing),
             seeks_engine=seeks_engine and not accounted_for,
-            awaits_engine=awaits_engine
-            and not cluster.configuration.self_fences,  # else the others count on its promise
+            # With self-fencing the node cannot wait for the engine change, because the others rely on its promise.
+            awaits_engine=awaits_engine and not cluster.configuration.self_fences,
         ),
     )
     expiries = watchdog_waits.expiries(granted, now)
@@ -88,8 +98,10 @@ def situation_now(
 
 
 class OptionDates(ManagerPart):
-    """Wakes the manager at the next date on which a rule changes the cluster's options. Then the situation is looked at again, also if
-    nothing else happens."""
+    """Wakes the manager at the next date on which a rule changes the cluster options.
+
+    The situation is then recomputed even if nothing else happens.
+    """
 
     EVENTS = (ev.Handled,)
     TIMERS = (TURN_TIMER,)
@@ -97,11 +109,11 @@ class OptionDates(ManagerPart):
     def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
         self._cluster = cluster
         self._out = out
-        self._turn_at: int | None = None  # the date for which the timer is set, in wall seconds
+        self._turn_at: int | None = None  # the date for which the timer is set, in wall-clock seconds
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         if isinstance(event, ev.TimerFired):
-            self._turn_at = None  # the wall's clock may not be there yet: then it is set anew
+            self._turn_at = None  # the wall clock may not have reached the date; then the timer is set again
             return ()
         turn = reading_at(moment.state.cib, self._cluster.local).next_change
         if turn != self._turn_at:

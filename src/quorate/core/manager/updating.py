@@ -1,7 +1,8 @@
-"""An update in the manager: the DC writes the next step into the log, and every member tells of it.
+"""Drives a rolling update (`quorate update`) in the manager: the DC writes each step to the replicated log, and every
+member reports it.
 
-Decided here: when `core/update` is asked, and that nothing is written while a member is too old to keep it. Where no update runs and no
-node waits for a reboot, nothing happens here: no timer, no entry.
+`core/update` computes the steps. This module decides when to ask for the next one, and writes none while a member's
+release is too old to keep it. While no update runs and no node waits for a reboot, it sets no timer and logs no entry.
 """
 
 from __future__ import annotations
@@ -31,9 +32,9 @@ from quorate.model.words import in_words
 from .cluster import KnownCluster
 
 TIMER = "update-look"
-LOOK_NS = SECOND
-SLOW_LOOK_NS = 10 * SECOND  # while people or the window are waited for
-AGAIN_NS = 5 * SECOND  # after which a step that has not come back from the log is written again
+LOOK_NS = SECOND  # the interval between checks
+SLOW_LOOK_NS = 10 * SECOND  # the interval while the update waits for an operator or its time window
+AGAIN_NS = 5 * SECOND  # a step that the log has not applied after this time is written again
 _REPORTS = {
     UpdateStep.STOPPED: ("error", "update-stopped"),
     UpdateStep.HELD: ("notice", "update-held"),
@@ -43,7 +44,7 @@ _REPORTS = {
 
 
 class Updating(ManagerPart):
-    """Leads an update on the DC, and tells of its steps on every member."""
+    """The part of the manager that drives an update on the DC, and reports its steps on every member."""
 
     EVENTS = (ev.Applied, ev.Committed, ev.Drained)
     TIMERS = (TIMER,)
@@ -52,22 +53,23 @@ class Updating(ManagerPart):
     def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
-        self._seen: tuple[object, ...] = ()
-        self._is_due = False
-        self._step: tuple[object, ...] = ()
+        self._seen: tuple[object, ...] = ()  # the inputs of the last check
+        self._is_due = False  # check again even if the inputs are unchanged
+        self._step: tuple[object, ...] = ()  # identifies the current step, to time it
         self._step_since = 0
-        self._written = (-1, 0)  # after which serial, and when
+        self._written = (-1, 0)  # the serial that the last written step follows, and when it was written
         self._number = 0
+        # identifies the last reported step; None before the first check
         self._told: tuple[object, ...] | None = None
 
     @property
     def updates(self) -> Updates | None:
-        """The state of the updates in the CIB, or None if a later release has written it."""
+        """The state of the updates in the CIB, or None if a later release has written it and it cannot be read."""
         return updates_in(self._cluster.state.cib)
 
     @property
     def stands(self) -> bool:
-        """Whether a node may act on them."""
+        """Whether the state of the updates is committed and usable by all members, so that a node may act on it."""
         cluster, updates = self._cluster, self.updates
         if cluster.replica is None or updates is None or self._too_old():
             return False
@@ -78,13 +80,17 @@ class Updating(ManagerPart):
         )
 
     def banner(self) -> Sentence | None:
+        """Return the status banner about the updates, or None."""
         updates = self.updates
         if updates is not None and updates.run is not None and (old := self._too_old()):
             return say("update.awaits-release", nodes=old)
         return None if updates is None else telling.banner(updates)
 
     def wished(self, wish: UpdateChange, user: str) -> entries.Change | Said:
-        """Return the entry for what somebody wants, or why it is refused. A run can be abandoned even while this part is disabled."""
+        """Return the log entry for a user's update command, or the reason to refuse it.
+
+        A run can be abandoned even while this part is disabled.
+        """
         answer = self._cluster.optional_parts.call("updates", None, self._grant, wish, user)
         if answer is not None:
             return answer
@@ -114,6 +120,7 @@ class Updating(ManagerPart):
         return ()
 
     def _look(self, now: int) -> list[Output]:
+        """If anything relevant has changed, report a new step, and on the DC take the next one."""
         cluster, situation = self._cluster, self._cluster.situation
         seen = (cluster.state.cib.configuration_changes, situation)
         if seen == self._seen and not self._is_due:
@@ -137,6 +144,7 @@ class Updating(ManagerPart):
         return [*told, *self._led(updates, now)]
 
     def _led(self, updates: Updates, now: int) -> list[Output]:
+        """On the DC, write the next step if one is due, and set the timer for the next check."""
         run = updates.run
         if run is None and updates.rebooting is None and not self._is_reboot_wanted():
             return []
@@ -155,6 +163,7 @@ class Updating(ManagerPart):
         return out if after is None else [*out, *self._write(updates, after, now)]
 
     def _write(self, updates: Updates, after: Updates | None, now: int) -> list[Output]:
+        """Submit the next state to the log, unless a successor of the same state was submitted within `RETRY_NS`."""
         serial, at = self._written
         if serial == updates.serial and now < at + AGAIN_NS:
             return []
@@ -169,8 +178,11 @@ class Updating(ManagerPart):
         ]
 
     def _forgotten(self, updates: Updates, now: int) -> list[Output]:
-        """An older member would lose the set with the next replacement of the configuration, and the replicas would differ. So the list of
-        earlier runs goes; a run waits."""
+        """Delete the history of earlier runs while a member's release is too old for it. An active run waits instead.
+
+        Such a member would lose the property set the next time the configuration is replaced, and the replicas would
+        differ. The first online member with a new enough release writes the deletion.
+        """
         cluster = self._cluster
         first = next((name for name in cluster.situation.online if name not in self._too_old()), "")
         if updates.run is not None or not updates.serial or first != cluster.node or not cluster.situation.rights.write:
@@ -178,7 +190,9 @@ class Updating(ManagerPart):
         return [fx.SetTimer(name=TIMER, at=now + AGAIN_NS), *self._write(updates, None, now)]
 
     def _change(self, request: str, after: Updates | None) -> entries.Change:
-        """`after` None: the set is deleted."""
+        """Return the CIB change that stores `after` with the next serial. If `after` is None, the change deletes the
+        property set.
+        """
         cluster = self._cluster
         if after is None:
             kind, xml = "delete", holder(None)
@@ -201,6 +215,7 @@ class Updating(ManagerPart):
         )
 
     def _too_old(self) -> tuple[str, ...]:
+        """Return the members whose release does not support updates."""
         replica = self._cluster.replica
         return replica.older_than(entries.UPDATES) if replica is not None else ()
 
@@ -210,12 +225,15 @@ class Updating(ManagerPart):
         return any(word.wants_reboot for word in words.values())
 
     def _sight(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:
+        """Return the snapshot of the cluster from which `core/update` decides."""
         cluster, situation = self._cluster, self._cluster.situation
         members = [name for name, _, _ in cluster.configuration.nodes]
         return sight_of(cluster.state, members, situation.online, cluster.local, is_idle=is_idle, waited_s=waited_s)
 
     def _news(self, updates: Updates, *, is_dc: bool) -> list[Output]:
-        """Each step once. A new DC tells of a stop again: the former one may have died before it did."""
+        """Report each step once. A new DC reports a stopped update again, because the previous DC may have failed
+        before it did.
+        """
         run: UpdateRun | None = updates.run or next(reversed(updates.earlier), None)
         if run is None or not run.is_agreed:
             self._told = self._told or ()

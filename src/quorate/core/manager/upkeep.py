@@ -1,4 +1,9 @@
-"""What the DC sees to in the configuration by itself, whenever that, the view or the members have changed."""
+"""Corrections that the DC makes to the configuration on its own, whenever the configuration or the membership has
+changed.
+
+`Members` adds missing nodes to the CIB. `Safety` maintains the option that blocks services in a cluster with no
+protection against split brain. The checks for removing a node are here too.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +32,17 @@ from .waiting_for import row
 
 
 class Upkeep(ManagerPart):
-    """A part that keeps something in the configuration right. When nothing else is left to do, `_look` says what is due."""
+    """The base class of manager parts that keep something in the configuration correct.
+
+    On the DC, `_corrections` is called when the manager has nothing else to do and something has changed.
+    """
 
     EVENTS = (ev.Drained,)
-    name = ""  # in the ids of its requests
+    name = ""  # the prefix of the part's request ids
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._seen: tuple[object, ...] = ()
+        self._seen: tuple[object, ...] = ()  # the inputs of the last check
         self._number = 0
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -48,9 +56,11 @@ class Upkeep(ManagerPart):
         return self._look()
 
     def _look(self) -> list[Output]:
+        """Return the effects that log the changes that are needed now."""
         return []
 
     def _change(self, kind: str, section: str, xml: bytes) -> fx.Log:
+        """Return the effect that logs a CIB change in the name of the cluster itself."""
         cluster, node = self._cluster, self._cluster.node
         self._number += 1
         return fx.Log(
@@ -68,13 +78,15 @@ class Upkeep(ManagerPart):
         )
 
 
-# The nodes of the configuration: members always have a place there, and who is taken out is neither fenced nor waited for.
-# Decided here: that the DC gives each member that the CIB's `nodes` do not have its element, as Pacemaker's controller does (nothing runs
-# on a node without one), and what `crm_node --remove` may take out. What is known of the machine itself stays as it is.
+# The `nodes` section of the CIB. Every member has an element there, and a node that is removed is neither fenced nor
+# waited for.
+# The DC adds an element for each member that lacks one, as Pacemaker's controller does, because nothing runs on a node
+# without one. The code below also decides which nodes `crm_node --remove` may remove. What is known about the machine
+# itself is not changed.
 
 
 def element_of(state: ReplicatedState, name: str) -> bytes | None:
-    """Enough of a node's element to find it by."""
+    """Return a minimal `node` element that identifies the node in the CIB, or None if it is not configured."""
     for node in state.cib.configuration.iterfind("nodes/node"):
         if node.get("uname") == name:
             return _element(node.get("id") or "", name)
@@ -82,7 +94,7 @@ def element_of(state: ReplicatedState, name: str) -> bytes | None:
 
 
 def objection_to_removal(state: ReplicatedState, name: str) -> Said:
-    """Why a node may not be taken out; "" when it may."""
+    """Return why a node may not be removed, or "" if it may."""
     record = state.nodes.get(name)
     if name in remote_names(state.cib):
         return say("refusals.is-remote", node=name)
@@ -98,6 +110,8 @@ def _element(id: str, name: str) -> bytes:
 
 
 class Members(Upkeep):
+    """Adds each online member that is missing from the CIB's `nodes` section."""
+
     name = "members"
 
     def _look(self) -> list[Output]:
@@ -111,20 +125,27 @@ class Members(Upkeep):
         return [self._change("modify", "nodes", b"<nodes>" + new + b"</nodes>")] if new else []
 
 
-# Exclusive services are not started until the operator says so in so many words.
-# Decided here: whether nothing but fencing keeps two sides apart (`rests_on_fencing`), and that the configuration then carries the
-# cluster option `two-nodes-without-defence`. A fresh cluster is born with `refused`; no change of the configuration takes that away but
-# `accepted`, the operator's word, which is never touched (`replication/guard`); the DC adds it where a defence was taken out of the
-# settings, and removes it when there is one again. What follows from it is the scheduler's (`scheduler/defence`): without fencing nothing
-# exclusive is started while it says `refused`.
+# Without protection against split brain, exclusive services are not started until the operator explicitly accepts the
+# risk.
+#
+# If only fencing keeps two partitions apart (`relies_on_fencing`), the configuration carries the cluster option
+# `two-nodes-without-defence`. A new cluster starts with the value `refused`. No configuration change removes that,
+# except setting it to `accepted`, which is the operator's decision and is never altered (`replication/guard`). The DC
+# adds the option when a protection is removed from the settings, and deletes `refused` when there is one again.
+#
+# The scheduler acts on the option (`scheduler/defence`): while fencing is disabled and the value is `refused`, it
+# starts no exclusive service.
 
 
-SHOWN_MAX = 5
+SHOWN_MAX = 5  # the most service names that the banner lists
 
 
 def rests_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
-    """Whether two sides that lose sight of each other would run the same things, were it not for fencing: one may take over while the
-    other goes on; or, of two nodes, the one that loses need not have stopped by then."""
+    """Return whether only fencing prevents two partitions that lose contact from running the same services.
+
+    That is so if one partition may take over while the other continues, or, with two nodes, if the losing node need not
+    have stopped by the time the other takes over.
+    """
     electorate = configuration.electorate
     if sides_may_overlap(electorate, policy):
         return True
@@ -134,11 +155,13 @@ def rests_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
 
 
 class Safety(Upkeep):
+    """Adds or deletes `two-nodes-without-defence=refused` as the settings require, and builds the banner about it."""
+
     name = CLIENT
 
     def __init__(self, cluster: KnownCluster) -> None:
         super().__init__(cluster)
-        self._refused: tuple[object, tuple[str, ...]] = (None, ())
+        self._refused: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
 
     def _look(self) -> list[Output]:
         cluster = self._cluster
@@ -148,7 +171,9 @@ class Safety(Upkeep):
         return [self._change("delete", "crm_config", etree.tostring(refusal_element()[0]))] if said == REFUSED else []
 
     def banner(self, *, fencing: bool) -> Sentence | None:
-        """What the status says of it; None when there is nothing to say."""
+        """Return the status banner about the missing protection against split brain, or None if there is nothing to
+        report.
+        """
         cluster = self._cluster
         if fencing or not rests_on_fencing(cluster.configuration, cluster.options.policy):
             return None

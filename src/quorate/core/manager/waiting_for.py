@@ -1,11 +1,12 @@
-"""What the cluster waits for, with the command that ends it.
+"""Explains to the operator what the cluster is waiting for, and which command ends each wait.
 
-Decided here: the sentences for people and when they are told. At the top of each status they stand at once; log and alerts get
-them once they have stood for `TOLD_NS`, so that a common start is no news. The waiting itself is decided by quorum, arbitration,
-fencing and the controller.
+This module builds the messages and decides when they are reported. They appear at the top of the status immediately.
+They go to the system log and to alerts only after they have lasted for `REPORT_AFTER_NS`, so that a normal start raises
+no alert. The waits themselves are decided by quorum, arbitration, fencing and the controller.
 
-A cluster that begins after a power cut waits for every node (`wait_for_all`), because one that it has not seen may be serving
-alone. A node that a device or a person has called off cannot: it is not waited for (`is_accounted_for`).
+A cluster that starts after a power cut waits for every node (`wait_for_all`), because a node that it has not seen may
+be running services alone. A node that a fence device or an operator has confirmed as off cannot be, so it is not waited
+for (`is_accounted_for`).
 """
 
 from __future__ import annotations
@@ -45,29 +46,28 @@ from .signs import Sign, Signs
 
 
 class Awaited(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that the cluster waits for. `command` ends the wait, if there is such a command. `stops_all`: nothing at all is started
-    here meanwhile."""
+    """One thing that the cluster is waiting for."""
 
-    code: str
-    said: Sentence
-    command: str = ""
-    stops_all: bool = False
+    code: str  # the kind of wait, such as "fencing" or "votes"
+    said: Sentence  # the localized message for the operator
+    command: str = ""  # the command that ends the wait, if there is one
+    stops_all: bool = False  # nothing at all is started in this partition meanwhile
 
     @property
     def told(self) -> Waiting:
-        """This wait in the form that a client gets."""
+        """This wait in the form that is sent to clients."""
         return Waiting(
             code=self.code, text=in_words(self.said), command=self.command, stops_all=self.stops_all, said=self.said
         )
 
 
 def shown(names: Sequence[str], most: int) -> Sentence:
-    """A list of at most `most` of the names, with spaces between."""
+    """Return a message that lists at most `limit` of the names, separated by spaces."""
     return _shown("manager.names", names, most)
 
 
 def row(names: Sequence[Said], most: int) -> Sentence:
-    """A list of at most `most` of the names, with commas between."""
+    """Return a message that lists at most `limit` of the names, separated by commas."""
     return _shown("manager.row", names, most)
 
 
@@ -76,23 +76,28 @@ def _shown(code: str, names: Sequence[Said], most: int) -> Sentence:
     return say(code, names=tuple(names[:most]), more=more)
 
 
-# What waits for a fencing that does not come: which resources, why it fails, what to look at, and how to confirm it by hand.
-# Decided here: the sentences. A node is told of that is lost, and a member that must be fenced for a resource which could not be stopped
-# there, as long as its history says so.
+# Messages about a fencing that does not succeed: which resources wait for it, why it fails, what to check, and how to
+# confirm it by hand.
+# They cover lost nodes, and members that must be fenced because a resource could not be stopped there, for as long as
+# the resource's history shows that failure.
 
 
 CONFIRM = "stonith_admin --confirm"
-HELD_MAX = 5  # names shown of what a node holds
+HELD_MAX = 5  # the most services of a node that a message lists
 _REASON_CHARACTERS_MAX = 200
 
 
 def of_lost(state: ReplicatedState, online: Collection[str], fencer: Fencer, name: str, sign: Sign | None) -> Awaited:
-    """What waits for the fencing of a lost node. `sign` is a sign that it is alive. Then no word of a person helps, and what keeps it out
-    is to be mended."""
+    """Describe the wait for the fencing of a lost node.
+
+    `sign` is a sign that the node is alive, if there is one. A manual confirmation does not help then; the operator has
+    to fix what keeps the node out of the cluster.
+    """
     elsewhere = {resource for other in online for resource in held(state.cib, other)}
     names = tuple(resource for resource in held(state.cib, name) if resource not in elsewhere)
     failed = fencer.failed(name, state)
-    if failed is None and (devices := fencer.attempt(name, state)):  # a person is asked when none of them has helped
+    # The operator is asked only after all devices have failed.
+    if failed is None and (devices := fencer.attempt(name, state)):
         return Awaited(code="device", said=say("manager.being-fenced", node=name, devices=devices))
     look = _look(state, fencer, name, failed[1] if failed else "")
     if sign is not None:
@@ -113,6 +118,7 @@ def of_lost(state: ReplicatedState, online: Collection[str], fencer: Fencer, nam
 
 
 def of_members(state: ReplicatedState, fencer: Fencer) -> Iterator[Awaited]:
+    """Yield a wait for each member that must be fenced after a failed stop, and whose fencing has failed."""
     for name, presence in state.presences.items():
         failed = fencer.failed(name, state) if presence is Presence.ONLINE else None
         resource = failed_resource(failed[0]) if failed else ""
@@ -126,7 +132,7 @@ def of_members(state: ReplicatedState, fencer: Fencer) -> Iterator[Awaited]:
 
 
 def _look(state: ReplicatedState, fencer: Fencer, name: str, reason: Said) -> Said:
-    """What is wrong with the fencing, and with which device to begin."""
+    """Return a hint that says what is wrong with the node's fencing, and which device to check first."""
     devices = fencer.devices(state)
     usable = [device for device in fencer.devices(state, name) if device in devices]
     if not usable:
@@ -137,29 +143,36 @@ def _look(state: ReplicatedState, fencer: Fencer, name: str, reason: Said) -> Sa
 
 
 def _shortened(reason: Said) -> Said:
-    """One that would be too long is told as text, without its middle."""
+    """Return the reason unchanged, or as plain text with its middle cut out if it is too long."""
     text = in_words(reason)
     return reason if len(text) <= _REASON_CHARACTERS_MAX else shortened(text, _REASON_CHARACTERS_MAX)
 
 
 TIMER = "node-standstill"
-TOLD_NS = 10 * SECOND
-SHOWN_MAX = 4  # differences of two files
+TOLD_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted
+SHOWN_MAX = 4  # the most differences between two settings files that a message lists
 _HERE = (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
 
 
 def is_accounted_for(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
-    """Every node is here, or its power is off by the word of a device or a person: nobody else can be serving."""
+    """Return whether every voter is present or confirmed off by a device or an operator, so that no other node can be
+    running services.
+    """
     return all(presences.get(name) in (*_HERE, Presence.DOWN) for name in electorate.votes)
 
 
 def lacks_votes(situation: ev.Situation) -> bool:
-    """Nothing is taken over here, whatever a person says of those who are away."""
+    """Return whether this partition has too few votes to fence. It then takes nothing over, whatever an operator
+    confirms about absent nodes.
+    """
     return dict(situation.rights.why).get("fence") == "votes"
 
 
 class WaitingFor(ManagerPart):
-    """Finds what the cluster waits for: at once for a status (`waiting`), and for log and alerts when it lasts."""
+    """The part of the manager that finds what the cluster is waiting for.
+
+    `current_waits` gives the list for the status. Waits that last are also reported to the system log and to alerts.
+    """
 
     EVENTS = (ev.SituationChanged,)
     TIMERS = (TIMER,)
@@ -177,10 +190,11 @@ class WaitingFor(ManagerPart):
         self._engine_restarts = engine_restarts
         self._fencer = fencer
         self._signs = signs
-        self._since: dict[str, int] = {}  # text without its time -> ns
-        self._told: dict[str, Awaited] = {}
+        self._since: dict[str, int] = {}  # when each wait began, in ns, by `_key`
+        self._told: dict[str, Awaited] = {}  # the waits that have been reported, by `_key`
 
     def waiting(self, now: int) -> tuple[Awaited, ...]:
+        """Return everything that the cluster is waiting for now."""
         situation = self._cluster.situation
         if situation.synced and situation.rights.is_disputed:
             return (self._of_files(),)
@@ -192,18 +206,20 @@ class WaitingFor(ManagerPart):
 
     @property
     def told(self) -> Collection[str]:
-        """Keys of what has stood for so long that log and alerts tell of it."""
+        """The keys of the waits that have lasted long enough to be reported."""
         return self._told.keys()
 
     def lasting(self, now: int) -> tuple[Awaited, ...]:
-        """The present waits of the cluster that have been told already."""
+        """Return the current waits that have already been reported."""
         return tuple(each for each in self.waiting(now) if _key(each) in self._told) if self._told else ()
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         return self._timer(moment.now) if isinstance(event, ev.TimerFired) else self._settle(moment.now)
 
     def _settle(self, now: int) -> list[fx.Effect]:
-        """Remember what stands, tell what is over, and look again when the youngest has stood long enough."""
+        """Record the current waits, report those that have ended, and set the timer for the next one that is due to be
+        reported.
+        """
         standing = {_key(each): each for each in self.waiting(now)}
         self._since = {key: self._since.get(key, now) for key in standing}
         out: list[fx.Effect] = []
@@ -215,21 +231,24 @@ class WaitingFor(ManagerPart):
         return [*out, fx.SetTimer(name=TIMER, at=min(due))] if due else out
 
     def _timer(self, now: int) -> list[fx.Effect]:
+        """Report the waits that have now lasted long enough."""
         out: list[fx.Effect] = []
         for each in self.waiting(now):
             key = _key(each)
             if key not in self._told and now >= self._since.get(key, now) + TOLD_NS:
                 self._told[key] = each
                 fields = {"what": each.code, "text": in_words(each.said), "command": each.command}
-                code = "waiting" if each.stops_all else "waiting-for-one"  # of a lost node alerts tell by themselves
+                code = "waiting" if each.stops_all else "waiting-for-one"  # a lost node has alerts of its own
                 out.append(fx.Report(severity="warning", code=code, fields=fields))
         return [*out, *self._settle(now)]
 
     def _of_plans(self) -> Iterator[Awaited]:
+        """Yield a wait if the scheduler is holding the cluster up."""
         if (said := scheduler_runs.said(self._cluster.state.cib, self._cluster.situation.dc)) is not None:
             yield Awaited(code="scheduler", said=said, command="quorate history", stops_all=True)
 
     def _of_files(self) -> Awaited:
+        """Describe the wait that is caused by settings files that differ between the nodes."""
         cluster = self._cluster
         assert cluster.replica is not None
         node = cluster.node
@@ -245,6 +264,7 @@ class WaitingFor(ManagerPart):
         )
 
     def _of_quorum(self, now: int) -> Iterator[Awaited]:
+        """Yield the waits that explain why this partition may not fence."""
         cluster = self._cluster
         rights = cluster.situation.rights
         reason = dict(rights.why).get("fence", "")
@@ -256,7 +276,8 @@ class WaitingFor(ManagerPart):
         silent = [name for name in missing if name not in signs]
         if reason in ("wait-for-all", "votes"):
             for name, sign in signs.items():
-                if reason == "wait-for-all" or sign.kind != "holds":  # of that the arbiter's own sentence tells
+                # the message about the arbiter covers that sign
+                if reason == "wait-for-all" or sign.kind != "holds":
                     said = say("manager.alive-awaited", node=name, sign=sign.said, remedy=sign.remedy)
                     yield Awaited(code="nodes", said=said, stops_all=True)
         if reason == "wait-for-all" and missing:
@@ -273,10 +294,14 @@ class WaitingFor(ManagerPart):
             yield from self._of_votes(now)
 
     def _of_votes(self, now: int) -> Iterator[Awaited]:
+        """Yield the wait for missing votes: those of an arbiter that is silent or has not granted its vote, or else
+        those of absent nodes.
+        """
         cluster = self._cluster
         electorate, presences = cluster.electorate, cluster.state.presences
         standing = self._arbitration.standing(now)
-        leaving = standing.leaving if electorate.former is not None else 0  # counts for the settings of before only
+        # these count only for the former settings
+        leaving = standing.leaving if electorate.former is not None else 0
         votes = self._arbitration.facts.votes + standing.granted - leaving
         count = say("manager.votes-here", votes=votes, needed=electorate.needed)
         stops_all = cluster.situation.rights.policy not in ("ignore", "freeze")
@@ -325,6 +350,7 @@ class WaitingFor(ManagerPart):
             )
 
     def _of_lost_nodes(self, now: int) -> Iterator[Awaited]:
+        """Yield for each lost node the wait that keeps its services from failing over."""
         cluster = self._cluster
         situation = cluster.situation
         lapses = dict(situation.lapsed_at)
@@ -337,7 +363,7 @@ class WaitingFor(ManagerPart):
                 seconds = max(0, -(-(self._engine_restarts.latest[name] - now) // SECOND))
                 yield Awaited(code="engine", said=say("manager.engine-expected", node=name, seconds=seconds))
             elif is_outvoted:
-                continue  # no word about it starts anything
+                continue  # without the votes, no confirmation would start anything
             elif name in situation.postponed:
                 if sign is not None:
                     said = say("manager.alive-postponed", node=name, sign=sign.said, remedy=sign.remedy)
@@ -368,6 +394,7 @@ class WaitingFor(ManagerPart):
                 yield of_lost(cluster.state, situation.online, self._fencer, name, sign)
 
     def _of_takeover(self, name: str, now: int) -> Awaited:
+        """Describe a failover that is postponed or that an operator has denied."""
         command = f"quorate takeover now {name}"
         lost = next((each for each in self._arbitration.facts.lost if each.name == name), None)
         until = NEVER if lost is None else self._arbitration.postponed_until(lost)
@@ -382,6 +409,7 @@ class WaitingFor(ManagerPart):
         return Awaited(code="takeover", said=said, command=command)
 
     def _of_holding_nodes(self) -> Iterator[Awaited]:
+        """Yield a wait for each node that has left the cluster while services kept running on it."""
         state = self._cluster.state
         for name, presence in state.presences.items():
             if presence is not Presence.HOLDING:
@@ -398,7 +426,9 @@ class WaitingFor(ManagerPart):
             )
 
     def _of_outsiders(self) -> Iterator[Awaited]:
-        """Nodes that have left or were fenced, and run the cluster's software again."""
+        """Yield a wait for each node that has left or was fenced, and runs the cluster software again without having
+        joined.
+        """
         for name, presence in self._cluster.state.presences.items():
             if settled_by(presence) is not None and (sign := self._signs.of(name)) is not None:
                 yield Awaited(
@@ -407,5 +437,5 @@ class WaitingFor(ManagerPart):
 
 
 def _key(waiting: Awaited) -> str:
-    """The same while only its time goes on."""
+    """Return a key that identifies a wait, and stays the same while only the remaining time in its message changes."""
     return f"{waiting.code} {waiting.command or waiting.said.fields.get('node', '')}"

@@ -1,7 +1,9 @@
-"""When the promise of each lost node expires, so that its services may be failed over without a fence device.
+"""Computes when each lost node's promise to self-fence expires, so that its services may fail over without a fence
+device.
 
-The wait follows from the lost node's promise and from nothing else. It counts from the last moment at which a member of this partition
-could have renewed that node (rules 3 and 4 of docs/decisions/0500-self-fencing-promises.md).
+A promise says that the node runs no services once a set time has passed since it was last renewed, that is, answered by
+a majority of the votes. The wait depends only on the lost node's promise. It counts from the last moment at which a
+member of this partition could have renewed that node (rules 3 and 4 of docs/decisions/0500-self-fencing-promises.md).
 """
 
 from __future__ import annotations
@@ -28,15 +30,17 @@ from .upkeep import rests_on_fencing
 
 
 class Expiry(msgspec.Struct, frozen=True):
-    """The end of a lost node's promise."""
+    """The expiry of a lost node's promise."""
 
     node: str
-    wait_ms: int
+    wait_ms: int  # the length of the whole wait
     at: int  # BOOTTIME ns
 
 
 class WatchdogWaits(ManagerPart):
-    """Follows the views, and computes the waits for lost nodes."""
+    """The part of the manager that tracks when nodes leave the view (the agreed membership), and computes the waits for
+    lost nodes.
+    """
 
     EVENTS = (group.ViewChanged,)
 
@@ -45,9 +49,8 @@ class WatchdogWaits(ManagerPart):
         self._records = records
         self._arbitration = arbitration
         self.view: group.View | None = None
-        self.left_at: dict[
-            int, int
-        ] = {}  # by node id: when its manager left the view or, if that was later, its engine
+        # By node id: when its manager left the view, or when its engine did if that was later.
+        self.left_at: dict[int, int] = {}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         assert isinstance(event, group.ViewChanged)
@@ -62,7 +65,7 @@ class WatchdogWaits(ManagerPart):
         return ()
 
     def expiries(self, rights: ev.Rights, now: int) -> tuple[Expiry, ...]:
-        """Return the expiry of each lost node for which waiting proves that it runs nothing."""
+        """Return the expiry of each lost node for which waiting proves that it runs no services."""
         lost_nodes = self._arbitration.facts.lost
         if (
             not lost_nodes
@@ -88,9 +91,11 @@ class WatchdogWaits(ManagerPart):
         return tuple(expiries)
 
     def unproven(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
-        """Return the lost nodes that must not be taken for off although fencing is disabled.
+        """Return the lost nodes that must not be presumed off although fencing is disabled.
 
-        Where nothing keeps two partitions apart anyway, `stonith-enabled=false` is the operator's word that a lost node is off."""
+        Where nothing keeps two partitions apart anyway, `stonith-enabled=false` is the operator's statement that a lost
+        node is off.
+        """
         cluster, options = self._cluster, self._cluster.options
         if options.stonith_enabled or not cluster.configuration.self_fences or cluster.electorate.shares_quorum:
             return ()
@@ -106,9 +111,12 @@ class WatchdogWaits(ManagerPart):
         )
 
     def presumed_off(self, expiries: Sequence[Expiry], unproven: Sequence[str]) -> tuple[str, ...] | None:
-        """Return the lost nodes that are taken for off without proof, or None if no node of this cluster self-fences.
+        """Return the lost nodes that are presumed off without proof, or None if the nodes of this cluster do not
+        self-fence.
 
-        The controller sees an entry before the situation that follows from it. So it needs a permission, and not the lack of a ban."""
+        The controller sees a log entry before the situation that follows from it. So it needs an explicit permission;
+        the absence of a ban is not enough.
+        """
         cluster = self._cluster
         if not cluster.configuration.self_fences:
             return None
@@ -124,7 +132,10 @@ class WatchdogWaits(ManagerPart):
         return tuple(name for name, promise in promises if promise.has_watchdog and promise.resets_when_idle)
 
     def _knows_all_promises(self, now: int) -> bool:
-        """Return whether the members have quorum without nodes whose manager is absent: only these may know a node's latest promise."""
+        """Return whether the members have quorum without the nodes whose manager is absent.
+
+        Otherwise those nodes may be the only ones that know a node's latest promise.
+        """
         cluster = self._cluster
         online = {name: presence for name, presence in cluster.state.presences.items() if presence is Presence.ONLINE}
         standing = self._arbitration.standing(now)
@@ -134,7 +145,9 @@ class WatchdogWaits(ManagerPart):
         return not cluster.electorate.shares_quorum and is_quorate(cluster.electorate, facts)[0]
 
     def _renewed_until(self, node: str, promise: Promise, lost_at: int) -> int | None:
-        """Return the last moment at which this partition can have renewed a lost node, or None while it still does."""
+        """Return the last moment at which this partition can have renewed a lost node's promise, or None while it still
+        renews it.
+        """
         view, node_id = self._cluster.log.view, self._cluster.state.record(node).id
         if view is None or node_id in view.members:
             return None

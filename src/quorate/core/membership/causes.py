@@ -1,19 +1,20 @@
-"""Why a peer is not heard on a link, or does not hear us: from what a look at the network shows to one cause. Pure.
+"""Diagnoses why heartbeats from or to a peer do not arrive on a link. It maps the results of network checks to one
+cause, without I/O.
 
 | Cause | When |
 |---|---|
-| own-port | our own card has no carrier, is switched off, or has lost its address |
+| own-port | our NIC has no carrier, is switched off, or has lost its address |
 | own-address-twice | another machine answers for our address |
 | peer-address-twice | two machines answer for the peer's address |
-| one-way-blocked | the peer does not hear us, though it answers an echo: heartbeats are dropped in one direction |
-| one-way-loss | the peer does not hear us, and answers no echo either |
+| one-way-blocked | the peer does not hear us but answers a ping: heartbeats are dropped in one direction |
+| one-way-loss | the peer does not hear us and does not answer a ping either |
 | blocked | the peer's machine answers on the network, but its heartbeats do not arrive |
-| peer-missing | the peer's machine does not answer; others on the link do |
-| network-dead | nobody on the link answers, though our card has a carrier |
-| no-answer | the only peer of the link does not answer: it, or what is between |
-| unknown | the look could not be taken |
+| peer-missing | the peer's machine does not answer, but others on the link do |
+| network-dead | no machine on the link answers, although our NIC has a carrier |
+| no-answer | the link's only peer does not answer: either it or the network in between has failed |
+| unknown | the checks could not be run |
 
-What could not be asked is None and proves nothing.
+A check that could not be run has the result None and proves nothing.
 """
 
 from __future__ import annotations
@@ -37,18 +38,16 @@ class LinkCause(enum.Enum):
 
 
 class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
-    """What a look showed. `is_heard`: the peer's heartbeats arrive here (then the trouble is that ours do not arrive there).
-    `carrier`: of our own card. `own_macs`: of other machines that claim our address. `peer_macs`: that claim the peer's;
-    None where nobody can be asked on the network itself. `cards`: of ours on that network (two links over one switch); the peer may
-    answer by as many. `echo`: whether the peer's address answers. `others_answer`:
-    whether any other peer of the link is heard or answers; None: there is none."""
+    """The results of the network checks for one peer on one link."""
 
-    is_heard: bool
-    carrier: bool | None
-    own_macs: frozenset[str] = frozenset()
+    is_heard: bool  # the peer's heartbeats arrive here, so the problem is that ours do not arrive there
+    carrier: bool | None  # whether our NIC has a carrier
+    own_macs: frozenset[str] = frozenset()  # MAC addresses of other machines that claim our address
+    # MAC addresses that claim the peer's address; None if the network cannot be queried directly
     peer_macs: frozenset[str] | None = None
-    cards: int = 1
-    echo: bool | None = None
+    cards: int = 1  # our NICs on that network (two links may share a switch); the peer may answer from as many
+    echo: bool | None = None  # whether the peer's address answers a ping
+    # whether any other peer on the link is heard or answers; None if there is none
     others_answer: bool | None = None
 
 

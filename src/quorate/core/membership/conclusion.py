@@ -1,10 +1,15 @@
-"""The end of a round, as a pure function: from all members' states to the new view.
+"""Computes the outcome of a membership round as a pure function, from the states of all members to the new view.
 
-Decided here, for each old view that members come from: the *cut* (the highest number up to which the members together
-hold every block), who can supply what, and who goes through the change together; the merged high-water marks of
-submissions; the version of the protocol. A member installs the view only after it has delivered its old view exactly
-up to the cut. So two members that go from one view to the same next one have delivered the same there, and no
-submission that any member counts as ordered is ever sent again.
+A round is one attempt to agree on a view (a member list). A block is a numbered unit of the total message order, and a
+run is one incarnation of a node's engine.
+
+For each old view that members come from, this module determines the *cut* (the highest number up to which those members
+together hold every block), which member can supply which blocks, and which members go through the change together. It
+also merges the high-water marks of submissions and chooses the protocol version.
+
+A member installs the new view only after it has delivered its old view exactly up to the cut. Two members that move
+from the same view to the same next view have therefore delivered the same messages, and a submission that any member
+regards as ordered is never sent again.
 """
 
 from __future__ import annotations
@@ -19,7 +24,7 @@ Marks = dict[tuple[int, int], tuple[int, int]]  # (node, run) -> (highest submis
 
 
 def conclude(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
-    """`states` has the answer of every member."""
+    """Return the `Install` packet that ends a round. `states` must contain the reply of every member."""
     by_view: dict[ViewKey, list[int]] = {}
     for node in sorted(states):
         by_view.setdefault(states[node].view, []).append(node)
@@ -37,20 +42,26 @@ def conclude(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
 
 
 def version_of(states: Mapping[int, StatePacket]) -> int:
-    """The newest that all speak. It is one that all speak: who hears each other has a version in common, and of ranges
-    that overlap in pairs all overlap."""
+    """Return the newest protocol version that all members support.
+
+    Such a version exists: any two nodes that hear each other share a version, and ranges that overlap pairwise have a
+    common point.
+    """
     return min(state.newest for state in states.values())
 
 
 def came_with_most(install: Install, views: Collection[ViewKey]) -> bool:
-    """Whether those who come from one of these views (a node's own, and those that it agreed to but did not see begin)
-    are the stem of the new one, to which the others come: the most; of equally many, those of the older view. Only they
-    keep their age (`since` in a Beat)."""
+    """Return whether the members that come from one of `views` form the core of the new view, which the others join.
+
+    `views` are a node's own view and those that it agreed to but never saw installed. The core is the largest section
+    or, in a tie, the one from the older view. Only its members keep their seniority (`since` in a `Beat`).
+    """
     stem = max(install.sections, key=lambda s: (len(s.sources), (-s.view[0], -s.view[1])), default=None)
     return stem is not None and stem.view in views
 
 
 def cut_of(group: Mapping[int, StatePacket]) -> int:
+    """Return the highest number up to which the members of `group` together hold every block."""
     cut = max(state.received for state in group.values())
     beyond = {entry[0] for state in group.values() for entry in state.beyond}
     while cut + 1 in beyond:
@@ -59,6 +70,7 @@ def cut_of(group: Mapping[int, StatePacket]) -> int:
 
 
 def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> None:
+    """Raise `marks` to cover every submission that the members of `group` have ordered up to `cut`."""
     for state in group.values():
         for node, run, mark, touched in state.marks:
             _raise_mark(marks, node, run, mark, touched)
@@ -68,7 +80,9 @@ def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> Non
 
 
 def packed_marks(marks: Marks, alive: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
-    """Sorted, and for each node no more than MARKS_PER_NODE runs: those alive, then those changed last."""
+    """Return the marks, sorted, with at most MARKS_PER_NODE runs per node. Live runs are preferred, then the most
+    recently changed.
+    """
     by_node: dict[int, list[tuple[bool, int, int, int]]] = {}
     for (node, run), (mark, touched) in marks.items():
         by_node.setdefault(node, []).append(((node, run) in alive, touched, run, mark))

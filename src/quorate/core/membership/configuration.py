@@ -1,6 +1,8 @@
-"""What an embedded engine must know about itself and its cluster, checked when it is made.
+"""The configuration of the embedded engine (quorate's own membership and messaging layer), validated on construction.
 
-Every duration of the protocol derives from `token_ms`, so that one number moves detection and stability together.
+It is derived from the settings that the cluster has agreed on. Every duration in the protocol is derived from
+`token_ms`, the failure detection timeout (as with Corosync's token), so that one number scales both detection speed and
+stability.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from quorate.model.settings.options import SETTABLE
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
 NODES_MAX = 32
-LARGE_BYTES = 7800  # with what is around it, no more than wire.PACKET_BYTES_MAX
+LARGE_BYTES = 7800  # including headers, this fits into wire.PACKET_BYTES_MAX
 
 
 class LinkKind(Enum):
@@ -34,26 +36,23 @@ class NodeConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """One heartbeat path of this node. `number` (0..255) names the link in headers and is the same on all its nodes.
-
-    `peers` are those reachable by it, with the address to show. `mtu_bytes` bounds ordinary packets (the sealed
-    datagram); adapters must still carry single packets up to wire.PACKET_BYTES_MAX. `bytes_per_second` 0 means: not
-    paced. `own` is this node's end, as text of the driver's: another one makes another link of it. `is_leaving`:
-    settings are changing, and the next ones do not have it (see changeover.py).
-    """
+    """One heartbeat link of this node."""
 
     name: str
-    number: int
+    number: int  # 0..255; identifies the link in packet headers and is the same on all its nodes
     kind: LinkKind
-    peers: tuple[tuple[NodeId, str], ...]
+    peers: tuple[tuple[NodeId, str], ...]  # the nodes reachable on the link, each with the address to display
+    # limit for ordinary sealed datagrams; adapters must still carry single packets up to wire.PACKET_BYTES_MAX
     mtu_bytes: int = 1400
-    bytes_per_second: int = 0
+    bytes_per_second: int = 0  # 0 means that sending is not paced
+    # this node's end, in the driver's notation; if it changes, the link counts as a different link
     own: str = ""
+    # a settings change is in progress, and the new settings lack this link (see changeover.py)
     is_leaving: bool = False
 
     @property
     def method(self) -> int:
-        """The number by which beats name the kind of this link."""
+        """The number that identifies this link's kind in heartbeats."""
         return wire.METHODS.index(self.kind.value) + 1
 
     @property
@@ -61,9 +60,12 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return self.kind is LinkKind.SERIAL
 
     def widened(self, peers: tuple[NodeId, ...], packet: wire.Packet) -> tuple[NodeId, ...]:
-        """Whom a packet for `peers` may go to. Where one datagram reaches all, what does no harm at the others goes to
-        all: it names its view or says nothing but the sender's own state. A proposal, for one, would be refused by
-        who is not in it."""
+        """Return the nodes to which a packet meant for `peers` may be sent.
+
+        If one datagram reaches all nodes on the link, packets that are harmless to the other nodes go to all of them.
+        Those are packets that name their view or contain only the sender's own state. A proposal, in contrast, would be
+        refused by nodes that are not in it.
+        """
         is_shared = self.kind in (LinkKind.MULTICAST, LinkKind.BROADCAST)
         if is_shared and len(peers) > 1 and isinstance(packet, (wire.Beat, wire.Ordered, wire.Top)):
             return tuple(peer for peer, _ in self.peers)
@@ -71,34 +73,38 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """What an engine works by: the `agreed` settings, and their `nodes` and `links` as this node sees them. All durations are derived
-    in nanoseconds; the defaults are those measured for token 1000.
+    """The engine's configuration: the `agreed` settings, with their `nodes` and `links` as seen from this node.
 
-    `fragment_bytes` is the payload of one block, `fragment_slow_bytes` where a member is reached by slow links only. A large message is
-    cut into blocks of `fragment_large_bytes`, if the view's version has them; 0 where some nodes have a slow line between them: it would
-    be silent for too long while it carries one. `window_blocks` may be ordered beyond stable, and `submit_window_blocks` of one sender be
-    under way: as many bytes as so many ordinary blocks have. `queue_bytes` is the room offered to the manager; twice as much is taken
-    before a submission is refused, because what the manager sent before it read the last FlowControl must not be lost. `speaks`: oldest
-    and newest version of the protocol.
+    All durations are derived in nanoseconds. The defaults were measured with a token of 1000 ms. Messages are split
+    into blocks, which are the units of the total order. Both windows are limits in bytes: the size of that many
+    ordinary blocks.
 
-    While settings change (see changeover.py): `pace_ms` is the shortest token that anybody counts by (0: `shortest_ms`), to which
-    the heartbeats keep; `leaving` are those of `nodes` that the next settings do not have.
+    `fragment_large_bytes` is 0 if any nodes are connected by a slow line, because that line would be silent for too
+    long while it carries a large block.
+
+    Twice `queue_bytes` is accepted before a submission is refused, because messages that the manager sent before it
+    read the latest `FlowControl` must not be lost.
+
+    `pace_ms` and `leaving` are used while the settings change (see changeover.py).
     """
 
     agreed: Agreed
     node: NodeId
     nodes: tuple[NodeConfiguration, ...]
     links: tuple[LinkConfiguration, ...]
-    window_blocks: int = 256
-    submit_window_blocks: int = 64
-    fragment_bytes: int = 1200
+    window_blocks: int = 256  # blocks that may be ordered beyond the last one that all members have received
+    submit_window_blocks: int = 64  # blocks of one sender that may be in flight
+    fragment_bytes: int = 1200  # payload of one block
+    # payload of a large message's blocks, if the view's protocol version allows it
     fragment_large_bytes: int = LARGE_BYTES
-    fragment_slow_bytes: int = 200
-    queue_bytes: int = 32 * 1024 * 1024
+    fragment_slow_bytes: int = 200  # payload of one block if a member is reachable only over slow links
+    queue_bytes: int = 32 * 1024 * 1024  # queue space offered to the manager
     queue_slow_bytes: int = 4096
+    # oldest and newest supported protocol version
     speaks: tuple[int, int] = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
+    # the shortest token that any node uses, which sets the heartbeat rate; 0 means `shortest_ms`
     pace_ms: int = 0
-    leaving: tuple[NodeId, ...] = ()
+    leaving: tuple[NodeId, ...] = ()  # the `nodes` that the new settings no longer contain
 
     def __post_init__(self) -> None:
         if not TOKEN_MS_MIN <= self.token_ms <= TOKEN_MS_MAX:
@@ -123,7 +129,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def essentials(self) -> tuple[object, ...]:
-        """What the nodes must take together: a change of it needs a changeover."""
+        """The settings that all nodes must switch together. Changing any of them needs a changeover."""
         return self.nodes, self.links, *(getattr(self.agreed, name) for name in SETTABLE)
 
     @property
@@ -141,7 +147,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def token_min_ms(self) -> int:
-        """The token adapts to the links, down to this; 0: it does not."""
+        """The lower bound when the token adapts to the links, or 0 if it does not adapt."""
         return self.agreed.token_min_ms
 
     @property
@@ -162,7 +168,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shortest_ms(self) -> int:
-        """The shortest silence by which a node may be lost."""
+        """The shortest silence after which a node may be declared lost."""
         return self.token_min_ms or self.token_ms
 
     @property
@@ -171,42 +177,48 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def beat_ns(self) -> int:
-        """Interval of heartbeats."""
+        """The heartbeat interval."""
         return self.pace_ns // 10
 
     @property
     def large_every(self) -> int:
-        """The beats whose numbers are multiples of this are as large as a full packet: about one in five seconds."""
+        """Heartbeats whose number is a multiple of this are padded to a full packet, about one every five seconds."""
         return max(4, 50 * SECOND // self.token_ns)
 
     @property
     def beat_fast_ns(self) -> int:
-        """Interval of heartbeats while this run has no view yet."""
+        """The heartbeat interval while the engine has had no view since it started."""
         return self.pace_ns // 40
 
     @property
     def news_ns(self) -> int:
-        """Beats out of turn, about links that went up or down, keep this distance."""
+        """The minimum interval between unscheduled heartbeats that announce links going up or down."""
         return self.token_ns // 500
 
     @property
     def hold_ns(self) -> int:
-        """A change is held so long for others to join it, unless all who remain agree already."""
+        """How long a membership change is delayed so that further changes can join it, unless all remaining nodes
+        already agree.
+        """
         return self.token_ns * 15 // 100
 
     @property
     def retry_ns(self) -> int:
-        """Resending of proposals, installs and fetches."""
+        """The retransmission interval for proposals, installs and fetches."""
         return self.token_ns // 40
 
     @property
     def resend_ns(self) -> int:
-        """Resending of submissions and probing of the order's top when nothing moves."""
+        """The interval for resending submissions, and for probing the highest ordered number, when there is no
+        progress.
+        """
         return self.token_ns // 50
 
     @property
     def proving_ns(self) -> int:
-        """How long beats must come before a link that was down is up again; doubles for a link that flaps."""
+        """How long heartbeats must arrive before a link that was down counts as up again. It doubles for a flapping
+        link.
+        """
         return self.token_ns
 
     @property
@@ -215,34 +227,36 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def answer_ns(self) -> int:
-        """A member that does not answer a proposal so long is left out of the next one."""
+        """A member that does not answer a proposal within this time is left out of the next one."""
         return self.token_ns // 2
 
     @property
     def patience_ns(self) -> int:
-        """How long a node waits for the node that should propose; then it does without it for as long."""
+        """How long a node waits for the node that should propose a view. It then ignores that node for the same time."""
         return 2 * self.token_ns
 
     @property
     def pause_window_ns(self) -> int:
-        """How long after its own pause a node forms no view that lacks a former member."""
+        """For this long after it was paused, a node forms no view that lacks a former member."""
         return 3 * self.token_ns
 
 
-# What an embedded engine works by, made of what the cluster agreed on.
-# A node knows itself by its id: it may get another name while it runs, but no other id, and its cluster no other name, for every packet
-# carries both.
+# The functions below derive the engine's configuration from the agreed settings. A node identifies itself by its ID. It
+# may be renamed while it runs, but neither its ID nor the cluster's name may change, because every packet carries both.
 
-_SERIAL_BYTES_PER_SECOND = 0.85  # of the line's bytes: room for framing and the last stop bits
+_SERIAL_BYTES_PER_SECOND = 0.85  # share of the line's byte rate; leaves room for framing and the last stop bits
 _SERIAL_MTU = 320
 
 
 class NotForThisNode(ValueError):
-    """Settings that this node cannot work by while it runs; one sentence."""
+    """Raised for settings that this node cannot adopt while it is running. The message is one sentence."""
 
 
 def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
-    """The engine's configuration for a node, by the agreed settings. Raises NotForThisNode, or ValueError if the settings are damaged."""
+    """Return the engine configuration of `node` for the agreed settings.
+
+    Raises NotForThisNode, or ValueError if the settings are invalid.
+    """
     own_name = agreed.name_of(node)
     if own_name is None:
         raise NotForThisNode(f"this node (id {node}) is not in these settings; it goes on with those that it had")
@@ -256,7 +270,10 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
 
 
 def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
-    """The next after `present`, with its bounds; `present` itself if nothing differs for an engine. Raises as `configuration_of`."""
+    """Return the configuration that follows `present` under the agreed settings, keeping the limits of `present`.
+
+    Return `present` itself if nothing that matters to the engine differs. Raises as `configuration_of`.
+    """
     if agreed.cluster != present.cluster:
         raise NotForThisNode(
             f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
@@ -276,7 +293,9 @@ def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration
 
 
 def _ends_at(link: settings.Link, name: str) -> bool:
-    """Every link over a network ends at every node; a serial one at those with a device."""
+    """Return whether the node `name` is on the link. Every node is on a network link; a serial link has only the nodes
+    with a device.
+    """
     return not isinstance(link, settings.SerialLink) or name in link.devices
 
 

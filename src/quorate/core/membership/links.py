@@ -1,25 +1,31 @@
-"""The failure detector: which peers are heard, on which links.
+"""The failure detector, which tracks which peers are heard on which links.
 
-Decided here: when a link to a peer is up or down, when a peer is lost, how long a link that was down must prove
-itself. Not decided here: who is in the view (neighbourhood.py, messaging/rounds.py).
+It decides when a link to a peer is up or down, when a peer is lost, and how long a link that was down stays on
+probation. The members of the view are chosen elsewhere (neighbourhood.py, messaging/rounds.py).
 
-* A link to a peer is up after three beats; after a loss they must come for `proving_ns` without a hole, doubled with
-  each loss of a link that was up for less than sixty tokens (to 32 s).
-* A loss is the link's when the same run is heard again. A new run shows that the silence was the peer's: it is not
-  counted, and the run is believed after three beats on every link, however often the peer restarts. All others see
-  the same new run, so all take it back at the same time.
-* A link is down after `token_ns` of silence, a good-bye, or the peer's restart. A peer is heard while any link to it
-  is up.
-* Settings may change: links and peers come and go in place (`adopt`); those that stay keep what is known of them.
-* After a stall of our own nothing is judged until the packets that waited have been heard (`judge_after`).
-* With `token_min_ms`, a peer is also lost when all its links are silent for `wait_ns`: the longest wait that any link in the
-  cluster needs (steadiness.py), which the peers' beats tell. So all nodes lose a peer at the same moment, as with the token. For
-  this, silence from before the end of a stall of our own does not count (`awake_since`).
-* Between two nodes a link may be a cable without a switch: a peer without power takes the carrier away. So a link of the only peer
-  that has had no carrier for `DARK_BEATS` counts as silent, and half of `wait_ns` is enough on the others. Not while the wait is the
-  whole token: a cable whose carrier comes and goes must not lose a healthy peer each time.
-* Links may pass packets in one direction only. What is sent to a peer goes where the *peer* hears this node (`ways`). A peer that is
-  heard, but takes no messages, is given up like a lost one (`give_up`).
+A beat is a heartbeat packet, the token is the failure detection timeout, and a run is one incarnation of a peer's
+engine.
+
+* A link to a peer is up after three beats. After a loss, beats must arrive without interruption for `proving_ns`. That
+  time doubles (up to 32 s) with each loss of a link that was up for less than sixty tokens.
+* A loss is blamed on the link if the same run is heard again. A new run shows that the peer caused the silence. That
+  loss is not counted, and the new run is accepted after three beats on every link, however often the peer restarts. All
+  other nodes see the same new run, so they all readmit the peer at the same time.
+* A link goes down after `token_ns` of silence, on a good-bye packet, or when the peer restarts. A peer is heard while
+  any link to it is up.
+* When the settings change, links and peers are added and removed in place (`adopt`). Those that remain keep their
+  state.
+* After this node has stalled, no timeouts are checked until the queued packets have been processed (`judge_after`).
+* With `token_min_ms`, a peer is also lost when all its links are silent for `wait_ns`. That is the longest timeout that
+  any link in the cluster needs (steadiness.py), as announced in the peers' beats. All nodes therefore lose a peer at
+  the same moment, as they do with the token. Silence from before the end of a local stall does not count towards it
+  (`awake_since`).
+* In a two-node cluster, a link may be a direct cable, which loses its carrier when the peer loses power. A link to the
+  only peer therefore counts as silent once it has had no carrier for `NO_CARRIER_BEATS`, and half of `wait_ns` is then
+  enough on the other links. This does not apply while the timeout is the whole token, because a flapping carrier must
+  not cause a healthy peer to be lost each time.
+* A link may pass packets in one direction only. Packets for a peer are sent on links where the *peer* hears this node
+  (`send_links`). A peer that is heard but receives no messages is treated as lost (`give_up`).
 """
 
 from __future__ import annotations
@@ -51,45 +57,48 @@ class LinkTurn(msgspec.Struct, frozen=True):
 
 
 class PeerLink(msgspec.Struct):
-    """One link to one peer, as heard here."""
+    """The local state of one link to one peer."""
 
     link: LinkConfiguration
     address: str
     up: bool = False
-    is_suspect: bool = False  # silent for some beats: others go first
+    is_suspect: bool = False  # silent for a few beats, so other links are preferred
     heard_at: int = 0
-    proving_since: int = 0
+    proving_since: int = 0  # the start of the probation; -1 if the link needs none
     beats: int = 0
-    flaps: int = 0  # losses one soon after the other
-    flaps_before: int = 0  # without the last loss, which may turn out to be the peer's
+    flaps: int = 0  # the number of losses in quick succession
+    flaps_before: int = 0  # `flaps` without the last loss, which may turn out to be the peer's fault
     up_since: int = 0
-    heard_there: bool = False  # the peer says that it hears us on this link
+    heard_there: bool = False  # the peer reports that it hears us on this link
     one_way_since: int = 0
     received: int = 0
     lost: int = 0
     beat_number: int = 0
-    large_lost: int = 0  # large beats in a row that did not come, while all others did
+    large_lost: int = 0  # consecutive large beats that were lost while all others arrived
     loses_large_there: bool = False  # the peer misses large beats on this link, perhaps ours
     mtu: PathMtu = msgspec.field(default_factory=PathMtu)  # of the path from here to the peer
-    stamp: int = 0
+    stamp: int = 0  # the peer's timestamp in its last beat, echoed to measure the round-trip time
     stamp_at: int = 0
     rtt_us: int | None = None
-    steadiness: Steadiness | None = None  # while it is up, and the token adapts
+    steadiness: Steadiness | None = None  # set while the link is up, if the token adapts
 
 
 class Peer(msgspec.Struct):
+    """The local state of one peer."""
+
     node: NodeId
     links: dict[str, PeerLink]
     run: int = 0
-    speaks: tuple[int, int] | None = None  # oldest and newest version, as its run's beats say
-    epoch: int = 0  # of the settings that it works by, as its run's beats say
-    token_ms: int = 0  # the silence after which it takes this node for lost; 0: not said lately
-    farewell: int = 0  # the run that said good-bye
+    # oldest and newest protocol version, from the beats of its current run
+    speaks: tuple[int, int] | None = None
+    epoch: int = 0  # the epoch of the settings that it uses, from the beats of its current run
+    token_ms: int = 0  # the silence after which it declares this node lost; 0 if not announced recently
+    farewell: int = 0  # the run that sent a good-bye
     heard: bool = False
 
 
 class FailureDetector:
-    """Hearing of all peers. `heard_peers` is sorted; `version` grows whenever it changes."""
+    """Tracks which peers are heard. `heard_peers` is sorted, and `version` increases whenever it changes."""
 
     def __init__(self, configuration: EngineConfiguration) -> None:
         self._configuration = configuration
@@ -98,12 +107,15 @@ class FailureDetector:
         self.version = 0
         self.judge_after = 0
         self.awake_since = 0
-        self._dark_since: dict[str, int] = {}  # links whose card here has no carrier
+        self._dark_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.adopt(configuration)
 
     def adopt(self, configuration: EngineConfiguration) -> list[LinkTurn]:
-        """Work by this from now on. A link is known by its number, whatever its name, address or method. A peer that is heard
-        loses its links before it may be left out."""
+        """Switch to a new configuration, and return the resulting link changes.
+
+        A link is identified by its number, regardless of its name, address or kind. A peer that is heard must lose its
+        links before a configuration may omit it.
+        """
         self._configuration = configuration
         turns: list[LinkTurn] = []
         peers: dict[NodeId, Peer] = {}
@@ -139,7 +151,10 @@ class FailureDetector:
         return turns
 
     def heard(self, node: NodeId, link_name: str, run: int, is_beat: bool, now: int) -> list[LinkTurn] | None:
-        """Any authentic packet. None: the packet is void (after its run's good-bye, or by a link not configured)."""
+        """Record an authenticated packet, and return the resulting link changes.
+
+        Return None if the packet must be ignored, because its run has sent a good-bye or its link is not configured.
+        """
         peer = self.peers.get(node)
         if peer is None or link_name not in peer.links or run == peer.farewell:
             return None
@@ -169,6 +184,7 @@ class FailureDetector:
         return turns
 
     def _proves(self, link: PeerLink, now: int) -> bool:
+        """Count a beat on a link that is down, and return whether the link has passed its probation."""
         if link.beats and now - link.heard_at > self._configuration.token_ns // 2:
             link.beats = 0
             if link.proving_since != -1:
@@ -181,11 +197,14 @@ class FailureDetector:
         return link.proving_since == -1 or now - link.proving_since >= self.proving_ns(link)
 
     def proving_ns(self, link: PeerLink) -> int:
+        """Return the length of the link's probation, which doubles with each flap."""
         doubled = self._configuration.proving_ns << min(max(link.flaps - 1, 0), 10)
         return min(doubled, self._configuration.proving_ns_max)
 
     def waits_ns(self, link: PeerLink, now: int) -> int:
-        """How long a link that is heard again must still be steady before it counts. 0: it is up, silent, or need prove nothing."""
+        """Return how much longer a link that is heard again must stay steady. Return 0 if it is up, silent, or needs no
+        probation.
+        """
         is_heard = link.beats >= BEATS_TO_PROVE and now - link.heard_at <= self._configuration.token_ns // 2
         if link.up or not is_heard or link.proving_since == -1:
             return 0
@@ -197,7 +216,7 @@ class FailureDetector:
         return self._down_all(peer, "the peer said good-bye", now)
 
     def judge(self, now: int) -> list[LinkTurn]:
-        """Links that have been silent for a token go down."""
+        """Take down the links that have been silent for too long, and return the changes."""
         if now < self.judge_after:
             return []
         turns: list[LinkTurn] = []
@@ -210,7 +229,7 @@ class FailureDetector:
             if self._is_silent(peer, wait, now):
                 silence = min(
                     wait, now - max(link.heard_at for link in peer.links.values())
-                )  # less where a cable has no carrier
+                )  # shorter than `wait` if a cable has no carrier
                 cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
                 turns += [self._lose(peer, link, cause, now) for link in peer.links.values() if link.up]
             self._refresh(peer)
@@ -219,7 +238,9 @@ class FailureDetector:
         return turns
 
     def give_up(self, node: NodeId, now: int) -> list[LinkTurn]:
-        """A peer that is heard, but to which nothing can be said. Its links must prove themselves as after a loss."""
+        """Take down all links to a peer that is heard but receives no messages. The links go on probation, as after a
+        loss.
+        """
         peer = self.peers[node]
         turns = [
             self._lose(peer, link, "heard, but messages do not get through", now)
@@ -238,7 +259,7 @@ class FailureDetector:
 
     @property
     def own_wait_ns(self) -> int:
-        """The silence that the links here may show without a loss; the token, if it does not adapt."""
+        """The silence that this node's links may show without being lost. It is the token if the token does not adapt."""
         if not self._configuration.token_min_ms:
             return self._configuration.token_ns
         links = [link for peer in self.peers.values() for link in peer.links.values()]
@@ -247,7 +268,9 @@ class FailureDetector:
 
     @property
     def wait_ns(self) -> int:
-        """The silence of all its links after which a peer is lost. A peer that does not say what it needs needs the token."""
+        """How long all links to a peer must be silent before it is lost. A peer that announces no timeout is assumed to
+        need the token.
+        """
         token = self._configuration.token_ns
         if not self._configuration.token_min_ms:
             return token
@@ -262,14 +285,14 @@ class FailureDetector:
             link.steadiness = Steadiness(self._configuration.token_ns, now, calm)
 
     def _is_silent(self, peer: Peer, wait: int, now: int) -> bool:
-        """Whether the peer is lost before its links have been silent for the token."""
+        """Return whether the adaptive timeout has expired, so that the peer is lost before a whole token has passed."""
         if not self._configuration.token_min_ms:
             return False
         due = self._silent_at(peer, wait)
         return due is not None and now >= due
 
     def _silent_at(self, peer: Peer, wait: int) -> int | None:
-        """The time from which a peer is lost, if nothing more is heard; None if it is not heard at all."""
+        """Return the time at which the peer is lost if nothing more is heard, or None if it is not heard at all."""
         ways = [link for link in peer.links.values() if link.up]
         darkness = [self._dark_at(link) if wait < self._configuration.token_ns else None for link in ways]
         dark = [at for at in darkness if at is not None]
@@ -281,7 +304,7 @@ class FailureDetector:
         return max(self.awake_since, *lit) + wait
 
     def _dark_at(self, link: PeerLink) -> int | None:
-        """The time at which a link's lost carrier counts as silence, or None."""
+        """Return the time from which the link's missing carrier counts as silence, or None."""
         since = self._dark_since.get(link.link.name)
         if since is None or len(self.peers) > 1 or link.heard_at > since:
             return None
@@ -297,7 +320,7 @@ class FailureDetector:
         return any(now - link.heard_at < self._configuration.token_ns for link in peer.links.values())
 
     def deadline(self) -> int | None:
-        """The time at which `judge` may next find something."""
+        """Return the earliest time at which `check_timeouts` may take a link down, or None if no link is up."""
         heard = [link.heard_at for peer in self.peers.values() for link in peer.links.values() if link.up]
         if not heard:
             return None
@@ -307,12 +330,12 @@ class FailureDetector:
         return max(due, self.judge_after)
 
     def _next_silent(self) -> int:
-        """The time at which `_is_silent` may next say so. Some link must be up."""
+        """Return the earliest time at which `_is_silent` may become true. At least one link must be up."""
         wait = self.wait_ns
         return min(due for peer in self.peers.values() if (due := self._silent_at(peer, wait)) is not None)
 
     def excuse_all(self, now: int) -> None:
-        """Count the silence of all links anew after a pause of our own: every silence so far may be ours."""
+        """Restart the timeouts of all links after this node was paused, because the pause may have caused the silence."""
         for peer in self.peers.values():
             for link in peer.links.values():
                 link.one_way_since = now
@@ -323,14 +346,18 @@ class FailureDetector:
         return self.peers[node].heard
 
     def version_for(self, node: NodeId) -> int:
-        """The version in which to write to a peer what belongs to no view: the oldest that both speak."""
+        """Return the protocol version for packets to a peer that belong to no view: the oldest version that both nodes
+        support.
+        """
         speaks = self.peers[node].speaks
         oldest = self._configuration.speaks[0]
         return max(oldest, speaks[0]) if speaks else oldest
 
     def datagram_bytes(self, node: NodeId, link_name: str) -> int:
-        """Return the size of the parts into which packets for a peer must be cut on a link. It is 0 if the path takes full packets, or if
-        the peer's release cannot put parts together."""
+        """Return the size of the parts into which packets for a peer must be split on a link.
+
+        Return 0 if the path carries full packets, or if the peer's release cannot reassemble parts.
+        """
         peer = self.peers[node]
         path = peer.links.get(link_name)
         if (
@@ -342,11 +369,14 @@ class FailureDetector:
         return path.mtu.datagram_bytes
 
     def ways(self, node: NodeId) -> tuple[str, ...]:
-        """The links by which to speak to a peer: the best one that works in both directions. If there is none, also those that are silent
-        here: the peer may hear this node on them.
+        """Return the names of the links on which to send to a peer.
 
-        The best: up before down, heard both ways and lately before doubtful, quick before slow, full packets before a small MTU, then
-        as configured."""
+        This is the best link that works in both directions. If there is none, links that are silent here are added,
+        because the peer may still hear this node on them.
+
+        Links are ranked as follows: up before down, recently heard in both directions before doubtful, fast before
+        slow, full packets before a small MTU, and then in configured order.
+        """
         links = self.peers[node].links
         if not links:
             return ()
@@ -358,14 +388,16 @@ class FailureDetector:
         return (best, *(name for name, link in links.items() if name != best and not link.up))
 
     def is_slow(self, node: NodeId) -> bool:
-        """Whether the peer may be reached by a slow link only."""
+        """Return whether packets for the peer may have to use a slow link."""
         return any(self.peers[node].links[name].link.is_slow for name in self.ways(node))
 
     def heard_on(self, link_name: str) -> tuple[NodeId, ...]:
         return tuple(n for n, p in self.peers.items() if link_name in p.links and p.links[link_name].up)
 
     def _down_all(self, peer: Peer, cause: str, now: int) -> list[LinkTurn]:
-        """Take all links to a peer down, for a reason of the peer's own: it is no loss of the links."""
+        """Take down all links to a peer for a reason that lies with the peer. This does not count as a flap of the
+        links.
+        """
         turns = []
         for name, link in peer.links.items():
             if link.up:
@@ -391,5 +423,5 @@ class FailureDetector:
 
 
 def _rank(link: PeerLink) -> tuple[bool, bool, bool, bool]:
-    """The lowest is the best to send by."""
+    """Return a sort key by which the best link for sending comes first."""
     return (not link.up, link.is_suspect or not link.heard_there, link.link.is_slow, link.mtu.limit_bytes > 0)

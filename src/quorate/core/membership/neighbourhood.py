@@ -1,11 +1,13 @@
-"""What the nodes say about themselves and about those whom they hear, and the members that are chosen by it.
+"""Collects which nodes each node hears, and chooses from that the members of this node's next view (agreed member
+list).
 
-A node's own word (its beat) counts while it is heard here. Of a node not heard here, the latest report of a neighbour
-counts for a token, so that both ends of a chain choose the same groups. Nodes that failed to do their part in a round
-are shunned for a while.
+A node's own report, which its heartbeat (beat) carries, is used while the node is heard here. For a node that is not
+heard here, the latest report relayed by a neighbour is used for one token (the failure detection timeout). That way,
+both ends of a chain choose the same groups. Nodes that failed to do their part in a membership round are shunned (left
+out of the choice) for a while.
 
-A beat that says the same as the one before costs the same however many nodes there are: reports are only searched when
-members are to be chosen anew.
+Handling a beat that repeats the previous one costs the same regardless of the number of nodes. Relayed reports are
+searched only when the members have to be chosen again.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from quorate.model.ids import NodeId
 
 
 class _Word(msgspec.Struct):
-    """The last beat of a peer, and what it says of itself."""
+    """A peer's last beat, the peer's own connectivity taken from it, and its arrival time."""
 
     hearing: Hearing
     beat: Beat
@@ -28,22 +30,25 @@ class _Word(msgspec.Struct):
 
 
 class Neighbourhood:
-    """Hearings by node. `version` grows with each change that can matter to the choice of members."""
+    """The connectivity that each node reports. `version` increases with each change that can affect the choice of
+    members.
+    """
 
     def __init__(self, me: NodeId, detector: FailureDetector, token_ns: int) -> None:
         self._me = me
         self._detector = detector
         self._token_ns = token_ns
         self._own: dict[int, _Word] = {}
-        self._reporters: dict[int, _Word] = {}  # as `_own`, and those lost less than a token ago
-        self._shunned: dict[int, int] = {}
-        self._set_aside: set[int] = set()  # of the shunned; membership only
+        # like `_direct`, but also with the peers that were lost less than a token ago
+        self._reporters: dict[int, _Word] = {}
+        self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
+        self._set_aside: set[int] = set()  # a subset of the shunned nodes; used only for membership tests
         self._wanted_for: object = None
         self._wanted: tuple[int, ...] = (me,)
         self.version = 0
 
     def adopt(self, token_ns: int) -> None:
-        """Settings have changed; the detector has them already."""
+        """Adjust to new settings. The failure detector must already have adopted them."""
         self._token_ns = token_ns
         for peer in [peer for peer in self._own if peer not in self._detector.peers]:
             del self._own[NodeId(peer)]
@@ -54,7 +59,7 @@ class Neighbourhood:
         return len(self._detector.peers) + 1
 
     def on_beat(self, peer: NodeId, beat: Beat, now: int) -> bool:
-        """Whether the peer's own word changed."""
+        """Record a peer's beat, and return whether the peer's report about itself has changed."""
         known = self._reporters.get(peer)
         if known is None or not _says_the_same_of_itself(known.beat, beat):
             hearing = Hearing(frozenset(beat.hears), beat.view, bool(beat.flags & FLAG_REFORM), beat.since)
@@ -62,7 +67,8 @@ class Neighbourhood:
             hearing = known.hearing
         own = self._own.get(peer)
         changed = own is None or own.hearing is not hearing or (own.beat.flags ^ beat.flags) & FLAGS_OF_NODE != 0
-        hears_all = len(self._detector.heard_peers) + 1 >= self._configured  # then nobody's reports matter
+        # then relayed reports do not matter
+        hears_all = len(self._detector.heard_peers) + 1 >= self._configured
         if changed or not (hears_all or (known is not None and _reports_the_same(known.beat, beat))):
             self.version += 1
         self._own[peer] = self._reporters[peer] = _Word(hearing, beat, now)
@@ -81,18 +87,22 @@ class Neighbourhood:
         return word.beat.flags if word else 0
 
     def shun(self, peer: int, until: int) -> None:
+        """Leave a peer out of the choice of members until the time `until`."""
         self._shunned[peer] = until
         self._set_aside.discard(peer)
         self.version += 1
 
     def set_aside(self, peer: int, until: int) -> None:
-        """Shun a node that comes back from a pause and waits for others of its former view."""
+        """Shun a node that has resumed from a pause and is waiting for other members of its former view."""
         self.shun(peer, until)
         self._set_aside.add(peer)
 
     def take_back(self, peers: Iterable[int]) -> bool:
-        """Those set aside who are asked for by one of their kind: two that wait for each other come back together.
-        Whether there were any."""
+        """Stop shunning those of `peers` that were set aside, and return whether there were any.
+
+        `peers` are the nodes that another resumed node is waiting for, so two nodes that wait for each other return
+        together.
+        """
         waiting = [peer for peer in peers if peer in self._set_aside]
         for peer in waiting:
             self._unshun(peer)
@@ -104,6 +114,7 @@ class Neighbourhood:
         self.version += 1
 
     def forgive(self, now: int) -> None:
+        """End the shunning that has expired, and drop the reports that are older than a token."""
         for node in [node for node, until in self._shunned.items() if until <= now]:
             self._unshun(node)
         for node in [node for node, word in self._reporters.items() if word.at + self._token_ns <= now]:
@@ -111,7 +122,7 @@ class Neighbourhood:
             self.version += 1
 
     def wanted(self, my_view: ViewKey, is_rejoining: bool, my_since: int) -> tuple[int, ...]:
-        """The members of the view that this node should be in, sorted."""
+        """Return the sorted members of the view that this node should be in."""
         state = (self.version, self._detector.version, my_view, is_rejoining)
         if state != self._wanted_for:
             self._wanted_for = state
@@ -131,7 +142,7 @@ class Neighbourhood:
         return hearings
 
     def _reported(self, known: frozenset[int]) -> dict[int, Hearing]:
-        """What is said of others than these, the latest report of each, by node."""
+        """Return the latest relayed report about each node that is not in `known`."""
         reported: dict[int, Hearing] = {}
         for peer, reporter in sorted(self._reporters.items(), key=lambda item: (item[1].at, item[0])):
             beat = reporter.beat
@@ -146,7 +157,9 @@ class Neighbourhood:
         return dict(sorted(reported.items()))
 
     def is_agreed(self, members: tuple[int, ...]) -> bool:
-        """Whether each member says that it hears exactly the others, so that nothing else is to be waited for."""
+        """Return whether each member reports that it hears exactly the other members, so that there is nothing more to
+        wait for.
+        """
         everyone = frozenset(members)
         if frozenset(self._detector.heard_peers) | {self._me} != everyone:
             return False
@@ -157,7 +170,11 @@ class Neighbourhood:
         )
 
     def reports(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
-        """What to tell others about the peers heard here: those alike with their `since`, and the rows of the rest."""
+        """Return what this node relays about the peers that it hears.
+
+        The first item has (peer, `since`) for each peer whose view and connectivity equal this node's. The second has a
+        full row for each other peer.
+        """
         everyone = frozenset(self._detector.heard_peers) | {self._me}
         alike = []
         rows = []
@@ -186,34 +203,37 @@ def _reports_the_same(former: Beat, beat: Beat) -> bool:
     return (former.alike, former.rows, former.alike_since) == (beat.alike, beat.rows, beat.alike_since)
 
 
-# Who belongs together: the members of a view among nodes that hear each other both ways.
-# Decided here: from what every node says about its hearing, the one group that this node wants to be in. The choice is the same on every
-# node that knows the same: the best clique, then the best of those who remain, and so on. Votes and rights are core/quorum's.
-# Best is, in this order: the one with most incumbents (members of one present view), if they are a majority of all configured nodes and
-# come from no pause; the largest; the one with the fewest nodes that come back from a pause; with most incumbents; with the oldest
-# members; with the lowest ids. So those who are together and many stay together: who comes, or comes again and again, and is not heard by
-# all of them waits, and takes nobody's place. A side that is no majority may lose a member to a larger one, because it could do nothing
-# anyway.
-# Bound: STEPS_MAX steps of the search for each clique (nodes that all hear each other need one for each node); beyond, the best so far.
+# Member selection. The members of a view must all hear each other in both directions, so they form a clique. The code
+# below uses every node's report to choose the one group that this node should be in. Nodes with the same information
+# make the same choice: the best clique, then the best among the remaining nodes, and so on. Votes and permissions are
+# decided in core/quorum. Cliques are compared by these criteria, in order: the most incumbents (members of one current
+# view), provided that they are a majority of all configured nodes and are not resuming from a pause; the largest size;
+# the fewest nodes that are resuming from a pause; the most incumbents; the longest-standing members; the lowest IDs. An
+# existing majority therefore stays together. A node that joins, even repeatedly, and is not heard by all its members
+# has to wait and displaces none of them. A partition without a majority may lose a member to a larger one, because it
+# could do nothing anyway. Bound: the search for each clique takes at most STEPS_MAX steps (nodes that all hear each
+# other need one step each). After that, the best clique found so far is used.
 
 STEPS_MAX = 2048
-NEWCOMER = 1 << 63  # younger than any counter
+NEWCOMER = 1 << 63  # the `since` of a node without a view; later than any view counter
 
 _Rank = tuple[int, int, tuple[int, ...], tuple[int, ...]]
 
 
 class Hearing(msgspec.Struct, frozen=True):
-    """What one node says: whom it hears (without itself), in which view it is, whether it comes back from a pause, and
-    with which view's counter its stay with the others began (0: it has no view)."""
+    """One node's report of its connectivity."""
 
-    hears: frozenset[int]
+    hears: frozenset[int]  # the nodes that it hears, excluding itself
     view: ViewKey
-    is_rejoining: bool = False
-    since: int = 0
+    is_rejoining: bool = False  # it is resuming from a pause
+    since: int = 0  # the counter of the view in which it joined its current companions; 0 if it has no view
 
 
 def wanted_members(me: int, hearings: Mapping[int, Hearing], configured: int) -> tuple[int, ...]:
-    """The sorted clique that holds `me`; `hearings` includes `me`; `configured` is the number of all nodes."""
+    """Return the sorted members of the clique that contains `me`.
+
+    `hearings` must include `me`. `configured` is the total number of configured nodes.
+    """
     nodes = tuple(sorted(hearings))
     crowd = _Crowd(nodes, hearings, configured)
     remaining = (1 << len(nodes)) - 1
@@ -226,7 +246,7 @@ def wanted_members(me: int, hearings: Mapping[int, Hearing], configured: int) ->
 
 
 class _Crowd:
-    """All nodes as bits, the lowest id first; a set of nodes is an integer."""
+    """Searches for the best clique. A set of nodes is an integer bit mask, with the lowest node ID in the lowest bit."""
 
     def __init__(self, nodes: tuple[int, ...], hearings: Mapping[int, Hearing], configured: int) -> None:
         self._nodes = nodes
@@ -259,13 +279,15 @@ class _Crowd:
         return self._best
 
     def _outline(self, clique: int) -> int:
-        """Incumbents that are a majority, then the size: this decides nearly always."""
+        """Return the primary score, which nearly always decides: the number of incumbents if they are a majority, then
+        the size.
+        """
         awake = self._incumbents(clique & ~self._rejoining)
         majority = awake if 2 * awake > self._configured else 0
         return majority << 16 | clique.bit_count()
 
     def _rank(self, clique: int) -> _Rank:
-        """The rank of a clique. Of those with equal outline the lowest is the best."""
+        """Return the tie-breaker for cliques with equal scores. The lowest rank is the best."""
         ages = tuple(sorted(age for index, age in enumerate(self._ages) if clique >> index & 1))
         rejoining = (clique & self._rejoining).bit_count()
         return rejoining, -self._incumbents(clique), ages, self.members(clique)
@@ -274,8 +296,10 @@ class _Crowd:
         return max([(clique & view).bit_count() for view in self._views.values()], default=0)
 
     def _search(self, chosen: int, open_: int, closed: int) -> None:
-        """Bron and Kerbosch with a pivot, in an order that depends on the ids alone; what cannot become better than the
-        best so far is not looked into."""
+        """Run the Bron-Kerbosch algorithm with a pivot, in an order that depends only on the node IDs.
+
+        Branches that cannot beat the best clique so far are pruned.
+        """
         self._steps += 1
         if self._steps > STEPS_MAX or self._outline(chosen | open_) < self._best_outline:
             return
@@ -308,7 +332,7 @@ class _Crowd:
 
 
 def _indices(some: int) -> list[int]:
-    """Those of the bits set, ascending."""
+    """Return the indices of the bits that are set, in ascending order."""
     found = []
     while some:
         lowest = some & -some

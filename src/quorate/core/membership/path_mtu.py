@@ -1,11 +1,11 @@
-"""The largest datagram that reaches one peer on one link, as the answers to probes show it.
+"""Path MTU discovery: finds the largest datagram that reaches one peer on one link, from the replies to probes.
 
-Decided here: when the size goes down or up, and when a smaller size is certain enough to be reported. Not decided here: when probes are
-sent (messaging/mtu_probes.py).
+This module decides when the size is lowered or raised, and when a smaller size is certain enough to be reported.
+messaging/mtu_probes.py decides when probes are sent.
 
-A search sends rounds of probes, one of each size. One answer proves that its size passes, so the size goes up at once. A missing answer
-proves nothing, because any packet may be lost. So the size goes down only when a smaller probe was answered several times, and no larger
-one at all. Without any answer, nothing changes.
+A search sends rounds of probes, one of each size. One reply proves that its size gets through, so the size is raised at
+once. A missing reply proves nothing, because any packet may be lost. The size is therefore lowered only when a smaller
+probe was answered several times and no larger one was answered at all. Without any reply, nothing changes.
 
 Source: RFC 8899, Packetization Layer Path MTU Discovery for Datagram Transports.
 """
@@ -14,28 +14,29 @@ from __future__ import annotations
 
 import msgspec
 
-# 1200 fits the least MTU of IPv6, and 548 the least that an IPv4 host must accept. The last size is that of a heartbeat: it only shows
-# that the peer answers.
+# 1200 fits the minimum MTU of IPv6, and 548 the minimum that an IPv4 host must accept. The last size is that of a
+# heartbeat, and only shows that the peer replies.
 SMALLER_SIZES = (1200, 900, 548, 256, 96)
-DATAGRAM_BYTES_MIN = 256  # no packet is cut into smaller parts
-ANSWERS_TO_LOWER = 3  # a mistake costs a little throughput, until the next rounds correct it
-ANSWERS_TO_CONFIRM = 12  # a mistake would alarm an administrator
+DATAGRAM_BYTES_MIN = 256  # no packet is split into smaller parts
+ANSWERS_TO_LOWER = 3  # an error costs a little throughput until the next rounds correct it
+ANSWERS_TO_CONFIRM = 12  # an error would raise a false alarm for the administrator
 ROUNDS_MAX = 30
 
 
 class PathMtu(msgspec.Struct):
     """What is known about the size of the datagrams that reach a peer on a link."""
 
-    limit_bytes: int = 0  # the largest probe that is answered; 0: full packets pass
-    is_confirmed: bool = False  # the limit is no accident of ordinary packet loss
+    limit_bytes: int = 0  # the largest probe that was answered; 0 if full packets get through
+    is_confirmed: bool = False  # ordinary packet loss is ruled out as the cause of the limit
     search: int = 0  # the number of the latest search; answers to earlier ones are ignored
     searched_at: int = 0
     rounds_left: int = 0
-    answers: dict[int, int] = msgspec.field(default_factory=dict)  # of the latest search, by size
+    # the number of replies in the latest search, by size
+    answers: dict[int, int] = msgspec.field(default_factory=dict)
 
     @property
     def datagram_bytes(self) -> int:
-        """The size of the datagrams to send on this path; 0 if it takes full packets."""
+        """The size of the datagrams to send on this path, or 0 if it carries full packets."""
         return self.limit_bytes and max(self.limit_bytes, DATAGRAM_BYTES_MIN)
 
     def begin_search(self, now: int) -> None:

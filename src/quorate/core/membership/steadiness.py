@@ -1,8 +1,10 @@
-"""How long the silence of a link must last to mean something, by how steadily its packets have come.
+"""The adaptive timeout of one link to one peer, based on how regularly its packets arrive.
 
-Decided here: the wait of one link to one peer. It begins with the whole token. It is always at least `MARGIN` times the longest
-gap between two packets since: a gap that is longer raises it at once, by doubling. A calm time without any gap that the next lower
-wait would not bear halves it. Not decided here: when a peer is lost (links.py), which takes the longest wait of the whole cluster.
+The timeout starts at the whole token (the configured failure detection timeout). It is kept at `MARGIN` times the
+longest gap between two packets or more: a longer gap raises it at once, by doubling. It is halved after a calm period,
+in which there was no gap that the halved timeout would not tolerate.
+
+links.py decides when a peer is lost, using the longest timeout in the whole cluster.
 """
 
 from __future__ import annotations
@@ -19,12 +21,14 @@ CALM_AFTER_TROUBLE_NS = 600 * SECOND
 class Steadiness(msgspec.Struct):
     """How long a link that is up may be silent, adapted to the gaps between its packets."""
 
-    wait_ns: int
+    wait_ns: int  # the current timeout
     calm_since: int
-    calm_ns: int = CALM_NS
+    calm_ns: int = CALM_NS  # how long the link must stay calm before the timeout is halved
 
     def heard(self, gap: int, shortest: int, longest: int, now: int) -> None:
-        """A packet came `gap` after the one before. The wait stays between `shortest` and `longest`."""
+        """Adapt the timeout to a packet that arrived `gap` ns after the previous one, keeping it between `shortest` and
+        `longest`.
+        """
         need = MARGIN * gap
         if need > self.wait_ns:
             while need > self.wait_ns < longest:

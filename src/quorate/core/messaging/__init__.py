@@ -1,1 +1,4 @@
-"""The embedded engine: the members agree on views, and on one order of messages in each."""
+"""The embedded engine, quorate's own group communication protocol.
+
+The nodes agree on views (member lists) and on a total order of messages within each view.
+"""

@@ -1,17 +1,20 @@
-"""Takes an engine from the settings that it works by to the next ones, without losing any node.
+"""Moves an engine from its current settings to new ones without losing any node.
 
-Nodes take a change at different moments, some of them seconds late. So each works by both, the former and the next, until all
-whom it hears have the next and are heard by its links, and a token more:
+Nodes receive a change at different times, some of them seconds late. Each node therefore uses both the old and the new
+settings until every peer that it hears has the new ones and is heard on their links, and then for one more token (the
+failure detection timeout). During this changeover:
 
-* nodes and links that the next do not have are heard and used as before (`is_leaving`), new ones at once;
-* heartbeats keep to the shorter token, silence is judged by the longer, which adapts only if both may;
-* no view is formed that lacks a member who is heard (rounds.py): who does not know the new nodes yet is not left for them.
+* nodes and links that the new settings lack are heard and used as before (`is_leaving`), and new ones are used at once;
+* heartbeats follow the shorter token, while timeouts use the longer one, which adapts only if both settings allow it;
+* no view (member list) is formed without a member that is still heard (rounds.py), so a node that does not know the new
+  nodes yet is not dropped in their favour.
 
-Any two nodes are one step apart at most, and each step gets on with the one before and the one after. A node that does not take
-the change holds it up and is named in the log; it is not lost for it. A change that comes during another goes on from both.
+Any two nodes are at most one step apart, and each step is compatible with the previous and the next one. A node that
+does not accept the change delays it and is named in the log, but is not declared lost. A change that arrives during
+another one starts from the combination of both.
 
-A node that comes back with older settings needs none of this: each beat says its sender's token, and heartbeats keep to the
-shortest that is heard.
+A node that returns with older settings needs none of this. Each heartbeat carries its sender's token, and heartbeats
+follow the shortest token that is heard.
 """
 
 from __future__ import annotations
@@ -23,16 +26,17 @@ import msgspec
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, NodeConfiguration
 from quorate.model.ids import SECOND, NodeId
 
-LATE_NS = 10 * SECOND  # then it is told who holds a change up
+LATE_NS = 10 * SECOND  # after this time, the nodes that delay a change are reported
 
 
 class Changeover:
-    """`present` is what to work by; `target` the newest settings."""
+    """Tracks a change of settings. `present` is the configuration to use now, and `target` is the newest one."""
 
     def __init__(self, configuration: EngineConfiguration) -> None:
         self.target = self.present = configuration
         self._former: EngineConfiguration | None = None
-        self._departing: tuple[NodeConfiguration, ...] = ()  # without links, until no view has them
+        # removed nodes, kept without links until no view contains them
+        self._departing: tuple[NodeConfiguration, ...] = ()
         self._heard_ms: tuple[int, ...] = ()
         self._began_at = 0
         self._ready_since: int | None = None
@@ -40,7 +44,7 @@ class Changeover:
 
     @property
     def is_over(self) -> bool:
-        """Whether the former settings count for nothing any more."""
+        """Whether the old settings are no longer in use."""
         return self._former is None
 
     @property
@@ -60,7 +64,7 @@ class Changeover:
         self._work_out()
 
     def keep_pace(self, tokens_ms: Iterable[int]) -> bool:
-        """The tokens that the peers count by. Whether `present` is another now."""
+        """Record the tokens that the peers use, and return whether `present` has changed."""
         heard = tuple(sorted(set(tokens_ms)))
         if heard == self._heard_ms:
             return False
@@ -68,8 +72,12 @@ class Changeover:
         return self._work_out()
 
     def proceed(self, late: Collection[NodeId], in_use: Collection[int], now: int) -> bool:
-        """Whether something ended: `present` is to be taken anew. `late`: peers that are heard and hold the change up;
-        `in_use`: members of the present view and of what may follow it."""
+        """Advance the changeover. Return True if a step has finished, in which case the caller must adopt `present`
+        again.
+
+        `late` are the peers that are heard and delay the change. `in_use` are the members of the current view and of
+        any view that may follow it.
+        """
         if self._former is not None:
             if late:
                 self._ready_since = None
@@ -88,13 +96,14 @@ class Changeover:
         return False
 
     def is_late(self, now: int) -> bool:
-        """Once for each change: it takes so long that it is worth a word."""
+        """Return True, once per change, when the change has taken long enough to be reported."""
         if self._former is None or self._told or now - self._began_at < LATE_NS:
             return False
         self._told = True
         return True
 
     def _work_out(self) -> bool:
+        """Recompute `present`, and return whether it has changed."""
         tokens = [self.target.shortest_ms, *self._heard_ms]
         if self._former is not None:
             made = both(self._former, self.target)
@@ -113,7 +122,9 @@ class Changeover:
 
 
 def both(former: EngineConfiguration, target: EngineConfiguration) -> EngineConfiguration:
-    """All nodes and links of both, and the longer token. A link is known by its number."""
+    """Return a configuration with the nodes and links of both arguments, and the longer token. Links are matched by
+    number.
+    """
     staying = _ids(target.nodes)
     leaving = tuple(node for node in former.nodes if node.id not in staying)
     numbers = {link.number for link in target.links}

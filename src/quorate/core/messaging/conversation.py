@@ -1,13 +1,19 @@
-"""Agreed messages in one view after another, and the managers that take part.
+"""Totally ordered delivery of messages across successive views, and the record of which managers take part.
 
-Decided here: what is sent, numbered, delivered and reported to the manager in a view; how a view is ended (`freeze`,
-`standing`) and the next begun (`prepare`, `complete`). Not decided here: who is in a view and when it changes
-(core/messaging/rounds.py).
+A view is an agreed member list. This module decides what is sent, numbered, delivered and reported to the local manager
+within a view, how a view is closed (`freeze`, `state_packet`), and how the next one is installed (`prepare`,
+`complete`). core/messaging/rounds.py decides who is in a view and when it changes.
 
-The view's coordinator numbers blocks (order.Sequencer) and multicasts them; a member delivers in number order as soon
-as there is no gap. A member's blocks go to the coordinator in a stream of their own per view and are resent until
-seen in the order. Nothing waits for a timer unless something was lost. Between `freeze` and `complete` nothing is
-delivered, numbered or accepted, except blocks up to the cut that an Install names.
+Messages are packed or split into blocks. The view's coordinator numbers the blocks (order.Sequencer) and multicasts
+them, and each member delivers them in that order as soon as there is no gap. A block is *stable* once all members have
+received it. A member sends its own blocks to the coordinator in a separate stream for each view, and resends them until
+it sees them in the order. Nothing waits for a timer unless a packet was lost.
+
+Between `freeze` and `complete`, nothing is delivered, numbered or accepted, except the blocks up to the *cut*: the last
+number of the old view, as given in the `Install` packet.
+
+A view is *narrow* while its traffic has to use a slow link, such as a serial line. A run is one incarnation of a node's
+engine.
 """
 
 from __future__ import annotations
@@ -28,30 +34,31 @@ from quorate.model.ids import NodeId, ViewId
 
 BLOCK_OVERHEAD_BYTES = 12
 ACK_EVERY_BLOCKS = 4
-COORDINATOR_UNSTABLE_FREE = 12  # own blocks are sent half full below so many unstable ones
-MEMBER_OUTSTANDING_FREE = 4
+# with fewer unstable blocks than this, the coordinator sends its own blocks before they are full
+COORDINATOR_UNSTABLE_FREE = 12
+MEMBER_OUTSTANDING_FREE = 4  # the same for a member, counting its outstanding blocks
 RESEND_PACKETS = 4
-NARROW_WINDOW_BLOCKS = 16  # a slow line holds no more without delaying a view change by seconds
+NARROW_WINDOW_BLOCKS = 16  # more blocks on a slow line would delay a view change by seconds
 NARROW_SUBMIT_BLOCKS = 8
-REPAIR_BLOCKS = 48  # sent again for one request
+REPAIR_BLOCKS = 48  # the most blocks that are resent for one request
 BEYOND_MAX = 256
 AGREED_MAX = 16
-CLEAN_TOKENS = 10  # for so long after a loss, large messages are cut into small blocks
-DEAF_TOKENS = 2  # a member that takes nothing for so long, though all is sent again and again, cannot be talked to
-DEAF_SLOW_TOKENS = 10  # where a slow line carries the messages
-DEAF_BUSY = 2  # times as long for a coordinator that may wait for another member, which it gives up first
+CLEAN_TOKENS = 10  # for this many tokens after a loss, large messages are split into small blocks
+DEAF_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
+DEAF_SLOW_TOKENS = 10  # the same if a slow line carries the messages
+# a coordinator that may be waiting for another member gets longer, so that it gives that one up first
+DEAF_BUSY = 2
 
 
 class GroupView(msgspec.Struct):
-    """The view this node is in. `managers`: node -> incarnation, in agreed order. `version`: its packets are written in
-    this one."""
+    """The view that this node is in."""
 
     key: wire.ViewKey
-    runs: dict[int, int]
-    managers: dict[int, int]
-    version: int
-    minor: int = 0
-    nodes: tuple[NodeId, ...] = ()  # of `runs`, in order
+    runs: dict[int, int]  # the run of each node
+    managers: dict[int, int]  # the incarnation of each node's manager, as agreed through the total order
+    version: int  # the protocol version of the view's packets
+    minor: int = 0  # incremented whenever a manager joins or leaves
+    nodes: tuple[NodeId, ...] = ()  # the keys of `runs`, sorted
 
     def __post_init__(self) -> None:
         self.nodes = tuple(NodeId(node) for node in sorted(self.runs))
@@ -62,7 +69,7 @@ class GroupView(msgspec.Struct):
 
 
 class Conversation:
-    """One node's part in the order, over all its views."""
+    """One node's part of the total order protocol, across all its views."""
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
         self._configuration = configuration
@@ -79,10 +86,11 @@ class Conversation:
         self._assembly: dict[int, tuple[int, list[bytes]]] = {}
         self.manager = 0
         self._agreed: list[wire.ViewKey] = []  # rounds answered since the view began
-        self.since = 0  # counter of the view with which this node's stay with its companions began
+        self.since = 0  # the counter of the view in which this node joined its current companions
         self.renewers: set[int] = (
             set()
-        )  # peers that have been in every view with this node since it had a manager; membership only
+            # peers that have shared every view with this node since it last had a manager; used only for membership tests
+        )
         self.frozen = True
         self.is_narrow = False
         self.pending: wire.Install | None = None
@@ -90,14 +98,14 @@ class Conversation:
         self._acked = 0
         self._ack_wanted = False
         self._asked_gap_at = -1
-        self._lost_at: int | None = None  # when something of ours had to be sent again
+        self._lost_at: int | None = None  # when one of our blocks last had to be resent
         self._resend_gap = configuration.resend_ns
         self._resend_seen = (0, 0)
         self._told_room: int | None = None
         self._accepted_since_told = 0
         self._stuck: dict[
             int, tuple[tuple[int, bool], int]
-        ] = {}  # by member: how far it is, whether by a slow line, and since when
+        ] = {}  # by member: its progress, whether a slow line is in use, and since when both are unchanged
         self.counters = {"delivered": 0, "views": 0, "lost": 0, "resent": 0, "repaired": 0}
 
     def adopt(self, configuration: EngineConfiguration) -> None:
@@ -127,7 +135,9 @@ class Conversation:
         return self._configuration.fragment_slow_bytes if self.is_narrow else self._configuration.fragment_bytes
 
     def _large_bytes(self, now: int) -> int:
-        """The size of a block of a large message; 0: as all others. A large block is lost with any of its frames."""
+        """Return the block size for large messages, or 0 to use the ordinary size. A large block is lost if any of its
+        frames is.
+        """
         is_clean = self._lost_at is None or now >= self._lost_at + CLEAN_TOKENS * self._configuration.token_ns
         has_them = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
         return self._configuration.fragment_large_bytes if has_them else 0
@@ -144,7 +154,7 @@ class Conversation:
             self._queue.control(wire.KIND_JOIN, manager)
 
     def leave(self, *, tell: bool) -> None:
-        """Leave (`tell`: its submissions are answered) or be gone."""
+        """Remove the local manager from the group. With `notify`, report its pending submissions to it as lost."""
         if not self.manager:
             return
         tokens = self._queue.forget_manager()
@@ -170,6 +180,7 @@ class Conversation:
         self._accepted_since_told += len(request.payload)
 
     def _tell_room(self) -> None:
+        """Send the manager a `FlowControl` event if the free space in the queue has changed significantly."""
         if not self.manager:
             return
         configuration = self._configuration
@@ -187,12 +198,12 @@ class Conversation:
             self._outbox.to_manager(group.FlowControl(room_bytes=room))
 
     def freeze(self) -> None:
-        """Nothing more happens in this view until `complete`; what an unfinished `prepare` fetched stays."""
+        """Suspend the current view until `complete`. Blocks that an unfinished `prepare` has fetched are kept."""
         self.frozen = True
         self.pending = None
 
     def standing(self, round_key: wire.ViewKey) -> wire.StatePacket:
-        """Where this node stands; only while frozen, so that it stays true."""
+        """Return this node's state as its reply to a proposal. Call it only while frozen, so that the state stays true."""
         log = self.log
         if round_key not in self._agreed:
             self._agreed = [*self._agreed[-AGREED_MAX:], round_key]
@@ -223,7 +234,10 @@ class Conversation:
         return self.view.runs[node]
 
     def prepare(self, install: wire.Install, now: int) -> bool:
-        """The round's end is known. True if nothing is missing up to the cut, so that `complete` may follow."""
+        """Accept the result of a round, and start fetching missing blocks.
+
+        Return True if no block is missing up to the cut, so that `complete` may follow.
+        """
         if self.pending is None or self.pending.round != install.round:
             self.pending = install
             self._fetch_attempt = 0
@@ -238,13 +252,14 @@ class Conversation:
 
     @property
     def is_filled(self) -> bool:
+        """Whether an `Install` is pending and all blocks up to its cut are here."""
         if self.pending is None:
             return False
         section = self._section
         return section is None or self.log.received >= section.cut
 
     def _fetch(self, now: int) -> None:
-        """Asks one source for each missing number; each attempt turns to the next source."""
+        """Request each missing block from one member that has it. Each attempt uses the next such member."""
         section = self._section
         if section is None or self.is_filled:
             return
@@ -267,7 +282,7 @@ class Conversation:
         self._fetch_attempt += 1
 
     def complete(self, now: int) -> None:
-        """Delivers the old view up to the cut and begins the new one."""
+        """Deliver the old view up to the cut, and install the new view."""
         install = self.pending
         assert install is not None and self.is_filled
         section = self._section
@@ -312,7 +327,9 @@ class Conversation:
         self._reconcile_manager()
 
     def _reconcile_manager(self) -> None:
-        """What the Install says of our manager is what was true when this node answered the proposal."""
+        """Queue a leave or a join if the local manager has changed since this node answered the proposal, which is what
+        the `Install` reflects.
+        """
         assert self.view is not None
         agreed = self.view.managers.get(self._me, 0)
         if agreed == self.manager:
@@ -357,7 +374,7 @@ class Conversation:
         self.on_top(packet.top, packet.stable)
 
     def on_top(self, top: int, stable: int) -> None:
-        """The coordinator says where the order of this view stands."""
+        """Handle the coordinator's highest assigned number (`top`) and highest stable number."""
         self.log.top = max(self.log.top, top)
         self._deliver()
         self.log.free(stable)
@@ -395,7 +412,7 @@ class Conversation:
                 self._send_blocks(peer, log, packet.ranges)
 
     def on_filled(self, packet: wire.Filled, now: int) -> bool:
-        """Take in the blocks that were fetched to end a view. Returns True if this made `complete` possible."""
+        """Store blocks that were fetched to close a view. Return True if `complete` is now possible."""
         section = self._section
         if section is None or packet.view != section.view:
             return False
@@ -409,7 +426,9 @@ class Conversation:
         return self.is_filled
 
     def _send_blocks(self, peer: NodeId, log: OrderLog, ranges: Iterable[tuple[int, int]]) -> None:
-        """Again, to one peer: as Ordered while the view lasts, as Filled for a view that ended or is frozen."""
+        """Resend blocks to one peer: as `Ordered` while the view is running, and as `Filled` if it is frozen or has
+        ended.
+        """
         sent = 0
         live = log is self.log and not self.frozen and self.sequencer is not None
         for low, high in ranges:
@@ -434,7 +453,9 @@ class Conversation:
         self.counters["repaired"] += sent
 
     def _packed(self, first: int, blocks: list[wire.Block]) -> list[tuple[int, tuple[wire.Block, ...]]]:
-        """Consecutive blocks in packets of about one frame."""
+        """Group consecutive blocks into packets of about one frame. Return the first number and the blocks of each
+        packet.
+        """
         packets: list[tuple[int, tuple[wire.Block, ...]]] = []
         budget = self._fragment_bytes + 2 * BLOCK_OVERHEAD_BYTES
         start, size = 0, 0
@@ -449,7 +470,7 @@ class Conversation:
         return packets
 
     def flush(self, now: int) -> None:
-        """Sends, numbers and delivers all that may be; arms the timer that repairs losses."""
+        """Send, number and deliver everything that is ready, and arm the retransmission timer."""
         if self.view is not None and not self.frozen:
             while self._submit(now) | self._order(now):
                 self._deliver()
@@ -459,6 +480,9 @@ class Conversation:
             self._outbox.set_timer("resend", now + self._resend_gap)
 
     def _submit(self, now: int) -> bool:
+        """Form blocks from the queue while the window allows, and pass them to the coordinator. Return whether any were
+        formed.
+        """
         formed: list[tuple[int, wire.Block, bool]] = []
         queue, large_bytes = self._queue, self._large_bytes(now)
         window = NARROW_SUBMIT_BLOCKS if self.is_narrow else self._configuration.submit_window_blocks
@@ -478,7 +502,10 @@ class Conversation:
         return bool(formed)
 
     def _send_submitted(self, entries: list[tuple[int, wire.Block, bool]], packets_max: int | None = None) -> None:
-        """`entries` are consecutive in the stream; `packets_max`: again, and no more than so many packets."""
+        """Send `entries`, which must be consecutive in the stream, to the coordinator.
+
+        If `packets_max` is given, this is a retransmission of at most that many packets.
+        """
         sent = start = 0
         while start < len(entries) and (packets_max is None or sent < packets_max):
             bulk = entries[start][2]
@@ -499,6 +526,7 @@ class Conversation:
             start = end
 
     def _order(self, now: int) -> bool:
+        """On the coordinator, number the submitted blocks and multicast them. Return whether there were any."""
         if self.sequencer is None:
             return False
         numbered: list[wire.Block] = []
@@ -572,7 +600,7 @@ class Conversation:
         self._tell_view(together if self._me in together else ())
 
     def _acknowledge(self, now: int) -> None:
-        """A member's answer: every few blocks, when asked, and at once when a gap appears."""
+        """On a member, send an acknowledgement every few blocks, on request, and at once when a gap appears."""
         if self.sequencer is not None:
             return
         log = self.log
@@ -589,7 +617,7 @@ class Conversation:
         self._outbox.data((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, missing), version=self.version)
 
     def confirm(self) -> None:
-        """Tells the coordinator that its view is installed here."""
+        """Confirm to the coordinator that its view is installed here."""
         if self.view is not None and not self.frozen and self.sequencer is None:
             self._outbox.control((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, ()), self.version)
 
@@ -615,7 +643,9 @@ class Conversation:
             self._repair_as_member(now)
 
     def _repair_as_coordinator(self, now: int) -> None:
-        """Members that said nothing for a while are told the top: they answer with what they miss."""
+        """Send the highest number to members that have not acknowledged for a while. They reply with the blocks that
+        they lack.
+        """
         assert self.sequencer is not None
         sequencer = self.sequencer
         silent = tuple(
@@ -642,8 +672,11 @@ class Conversation:
             self._send_submitted(entries, RESEND_PACKETS)
 
     def deaf(self, now: int) -> tuple[NodeId, ...]:
-        """Members to which nothing can be said: while they are in the view, no message is stable, and soon none is delivered. A look with
-        each beat. What waited for a slow line has its time anew when a quick link is back."""
+        """Return the members that do not receive this node's messages. This is called with each heartbeat.
+
+        While such a member is in the view, no message becomes stable, and soon none is delivered. The timeout of a
+        member that was waiting on a slow line restarts when a fast link comes back.
+        """
         open_at: dict[int, int] = {}
         patience = (DEAF_SLOW_TOKENS if self.is_narrow else DEAF_TOKENS) * self._configuration.token_ns
         if self.view is None or self.frozen:
@@ -661,6 +694,7 @@ class Conversation:
         return tuple(NodeId(member) for member, (_, since) in self._stuck.items() if now - since >= patience)
 
     def _back_off(self, seen: tuple[int, int]) -> None:
+        """Double the retransmission interval if `progress` is unchanged since the last call; otherwise reset it."""
         configuration = self._configuration
         least = configuration.beat_ns if self.is_narrow else configuration.resend_ns
         most = 5 * configuration.beat_ns if self.is_narrow else configuration.beat_ns
@@ -668,7 +702,7 @@ class Conversation:
         self._resend_seen = seen
 
     def facts(self) -> dict[str, int]:
-        """Counters for the status."""
+        """Return the counters for the engine's status."""
         return {
             **self.counters,
             "queued_bytes": self._queue.queued_bytes,
@@ -679,7 +713,7 @@ class Conversation:
 
 
 def _last_submission(block: wire.Block) -> int:
-    """The last submission that the block completes, or 0."""
+    """Return the number of the last submission that the block completes, or 0."""
     if block.kind == wire.KIND_MESSAGES:
         return block.start + len(block.items) - 1
     return block.start if block.kind == wire.KIND_LAST else 0

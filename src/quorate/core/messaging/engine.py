@@ -1,11 +1,14 @@
-"""The embedded group layer `heartbeat`: one node's engine as one pure machine.
+"""The embedded group communication engine, `heartbeat`, as one state machine without I/O for each node.
 
-Decided here: what each event means for the parts (failure detector, neighbourhood, view changes, conversation), the
-content of beats, our own stalls, the status. The contract upwards is model/engine/group.py; interface.py says what the driver
-owes downwards.
+This module dispatches each event to the engine's parts (failure detector, neighbourhood, view changes, ordered
+delivery). It also builds the heartbeats (beats), detects stalls of this process, and reports the status.
+model/engine/group.py defines the contract with the manager above, and interface.py the duties of the driver below.
+
+A view is an agreed member list, the token is the failure detection timeout, and a run is one incarnation of an engine.
+A diagnosis is a report of a network problem for the log and the manager.
 
 Source of the design: view-synchronous group communication with a coordinator that numbers the messages of each view
-(extended virtual synchrony); docs/engine.md tells it in prose.
+(extended virtual synchrony). docs/engine.md describes it.
 """
 
 from __future__ import annotations
@@ -47,24 +50,24 @@ from quorate.model.settings.agreed import Agreed, AgreedError
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
 ECHOES_MAX = 4
-LARGE_LOST = 3  # in a row: no accident
+LARGE_LOST = 3  # this many large beats lost in a row are not ordinary packet loss
 FIELD_CHARACTERS_MAX = 200
-TEACH_NS = SECOND  # between two words to a peer that has older settings
-SETTINGS_NS = 10 * SECOND  # what two nodes with different settings refuse of each other is told when it lasts so long
+TEACH_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
+SETTINGS_NS = 10 * SECOND  # packets refused because of differing settings are reported only after this long
 DIFFERENT_SETTINGS = frozenset({"unknown-node", "address-mismatch"})
 
 
 class HeartbeatEngine:
-    """`handle(event, now)` returns the effects in the order in which they are to be carried out.
+    """One node's engine. `handle(event, now)` returns effects in the order in which they must be executed.
 
-    Several events that wait together are better given to `handle_all`: what they cause is put into fewer packets.
+    Pass events that are waiting together to `handle_all`, which combines their output into fewer packets.
     """
 
     def __init__(self, configuration: EngineConfiguration) -> None:
-        self.configuration = configuration  # what it works by; changeover.py says how that changes
+        self.configuration = configuration  # the configuration in use; changeover.py describes how it changes
         self._changeover = Changeover(configuration)
-        self._agreed: Agreed | None = None  # as the manager gave them last
-        self._settings_told: dict[NodeId, int] = {}  # to whom and when
+        self._agreed: Agreed | None = None  # the settings that the manager supplied last
+        self._settings_told: dict[NodeId, int] = {}  # by peer
         self._me = configuration.node
         self.detector = FailureDetector(configuration)
         self._outbox = Outbox(configuration, self.detector)
@@ -76,7 +79,7 @@ class HeartbeatEngine:
         self._started = False
         self._stopped = False
         self._last_now = 0
-        self._beat_numbers: dict[int, int] = {}  # of each link's number
+        self._beat_numbers: dict[int, int] = {}  # by link number
         self._beat_at: dict[int, int] = {}
         self._beat_wanted = False
         self._beats_at = 0
@@ -86,23 +89,24 @@ class HeartbeatEngine:
         self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
         self._send_faults = 0
         self._unreadable_since: dict[NodeId, int] = {}
+        # when each kind of refused packet was first and last seen
         self._stranger_since: dict[tuple[str, NodeId | None, str | None], tuple[int, int]] = {}
 
     @property
     def is_settled(self) -> bool:
-        """Whether `configuration` is the newest alone: the driver may close what only the former ones need."""
+        """Whether only the newest settings are in use, so that the driver may close what only the old ones needed."""
         return self._changeover.is_over
 
     @property
     def protocol(self) -> int | None:
-        """The version of the protocol that the present view runs at."""
+        """The protocol version of the current view."""
         return self._conversation.version
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         return self.handle_all((event,), now)
 
     def handle_all(self, events: Iterable[Event], now: int) -> list[Effect]:
-        """Events in order of arrival, at one moment."""
+        """Handle several events, in order of arrival, at the same time `now`."""
         for event in events:
             if self._stopped or not (self._started or isinstance(event, Started)):
                 continue
@@ -120,8 +124,11 @@ class HeartbeatEngine:
         return self._outbox.take(now)
 
     def _send_news(self, now: int) -> None:
-        """Beats out of turn: of a new view at once, of links that went up or down not sooner than `news_ns` after the
-        last, so that many at once do not cost as many beats to each peer."""
+        """Send unscheduled beats to announce a change.
+
+        A new view is announced at once. Link changes are announced no sooner than `extra_beat_gap_ns` after the last
+        beat, so that many simultaneous changes do not cost as many beats to each peer.
+        """
         if self._conversation.key != self._view_told:
             self._view_told = self._conversation.key
         elif not self._beat_wanted:
@@ -154,7 +161,7 @@ class HeartbeatEngine:
             case LinkTrouble(code="version"):
                 self._on_unreadable(event, now)
             case LinkTrouble() if _may_be_of_settings(event) and not self._is_lasting(event, now):
-                pass  # one of the two may have settings that the other gets in a moment
+                pass  # one of the two nodes may have settings that the other is about to receive
             case LinkTrouble(code=code, peer=peer, link=link, fields=fields):
                 self._diagnose(code, peer, link, dict(fields), now)
             case Started():
@@ -181,6 +188,7 @@ class HeartbeatEngine:
         self._stopped = True
 
     def _notice_stall(self, now: int) -> None:
+        """Detect that this process did not run for a while, so that the resulting silence is not blamed on the peers."""
         gap = now - self._last_now
         self._last_now = now
         configuration = self.configuration
@@ -234,7 +242,7 @@ class HeartbeatEngine:
             self._on_turns(turns, now)
 
     def _tell_wait(self) -> None:
-        """How long the token is now, if it adapts."""
+        """Report the current failure detection timeout if it is adaptive and has changed."""
         if self.configuration.token_min_ms and self.detector.wait_ns != self._wait_told:
             self._wait_told = self.detector.wait_ns
             self._outbox.report(
@@ -242,12 +250,13 @@ class HeartbeatEngine:
             )
 
     def _arm_detection(self, now: int) -> None:
-        """A timer of its own only if silence would be a token long before the next beat."""
+        """Set a separate detection timer only if a timeout would expire before the next beat."""
         deadline = self.detector.deadline()
         if deadline is not None and deadline < now + self._beat_interval:
             self._outbox.set_timer("detect", max(deadline, now + MILLISECOND))
 
     def _is_narrow(self) -> bool:
+        """Return whether the view's messages to or from this node, or the coordinator's, have to use a slow link."""
         view = self._conversation.view
         if view is None:
             return False
@@ -294,7 +303,8 @@ class HeartbeatEngine:
             token_ms=-(-self.detector.own_wait_ns // MILLISECOND),
         )
         if beat.number % self.configuration.large_every == 0 and not link.is_slow:
-            room = link.mtu_bytes - wire.sealed_bytes(beat) - 1  # the length of so many bytes takes one more
+            # the length prefix of a long padding takes one more byte
+            room = link.mtu_bytes - wire.sealed_bytes(beat) - 1
             beat = msgspec.structs.replace(beat, padding=bytes(max(0, room)))
         self._outbox.send(link.name, peers, beat, Priority.BEAT)
 
@@ -314,9 +324,11 @@ class HeartbeatEngine:
         )
 
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
-        """To some peers in turn how long ago their last beat was heard, for their round-trip times and their renewals.
+        """Return the echoes for a beat: for a few peers in rotation, their last timestamp and how long ago it arrived.
 
-        A peer that is heard only on other links gets the echo from one of these, because each link may pass one direction only."""
+        Peers use echoes to measure round-trip times and to renew their self-fencing promises. A peer that is heard only
+        on other links gets the echo from one of those, because each link may work in one direction only.
+        """
         fresh = now - self.configuration.token_ns // 5
         nodes = tuple(self.detector.peers)
         first = self._beat_numbers[link.number] * ECHOES_MAX
@@ -388,7 +400,7 @@ class HeartbeatEngine:
         if link.beat_number and beat.number > link.beat_number + 1:
             link.lost += beat.number - link.beat_number - 1
         if beat.number <= link.beat_number:
-            return  # overtaken by a later one: only proves that it was sent
+            return  # overtaken by a later beat, so its content is out of date
         link.beat_number = beat.number
         link.stamp, link.stamp_at = beat.stamp, now
         link.heard_there = beat.is_heard_here(self._me)
@@ -417,7 +429,10 @@ class HeartbeatEngine:
         self._consider_wanted |= changed and not turned
 
     def _notice_size(self, peer: NodeId, link: PeerLink, number: int) -> None:
-        """A path that loses large packets only: a small one that is missing, or late, is the loss that any path may have."""
+        """Count consecutive lost large beats, to detect a path that loses only large packets.
+
+        A missing or late small beat resets the count, because it indicates ordinary packet loss.
+        """
         missing = number - link.beat_number - 1
         if missing == 1 and (number - 1) % self.configuration.large_every == 0:
             link.large_lost += 1
@@ -433,13 +448,14 @@ class HeartbeatEngine:
             self._report_mtu_restored("small-mtu", peer, link)
 
     def _report_mtu_restored(self, ended: str, peer: NodeId, link: PeerLink) -> None:
-        """Report that the diagnosis with the code `ended` no longer holds for a path."""
+        """Report that the diagnosis `code` no longer applies to a path."""
         if self._diagnosed_at.pop((ended, peer, link.link.name), None) is not None:
             self._tell_diagnosis(group.MTU_RESTORED, peer, link.link.name, {"ended": ended})
 
     def _on_turns(self, turns: list[LinkTurn], now: int) -> None:
         for turn in turns:
-            if turn.up:  # it could send: that it cannot is news again, by which two nodes decide who fences first
+            # sending works again, so report the next send error at once: two nodes use it to decide who fences first
+            if turn.up:
                 self._diagnosed_at.pop(("send-error", None, turn.link), None)
             self._outbox.report("link-up" if turn.up else "link-down", peer=turn.peer, link=turn.link, cause=turn.cause)
             if self._conversation.manager:
@@ -517,7 +533,9 @@ class HeartbeatEngine:
         self._outbox.to_manager(group.Reconfigured(epoch=self._changeover.target.epoch, problem=problem))
 
     def _tell_settings(self, peer: NodeId, now: int) -> None:
-        """To one that comes back with older ones. Members of the view have them from their managers."""
+        """Send the current settings to a peer that has returned with older ones. Members of the view get them from
+        their managers.
+        """
         view = self._conversation.view
         if (
             self._agreed is None
@@ -531,16 +549,17 @@ class HeartbeatEngine:
             self._outbox.control((peer,), wire.SettingsPacket(agreed=data))
 
     def _on_settings(self, packet: wire.SettingsPacket) -> None:
-        """Whether they are this cluster's knows the manager."""
+        """Pass newer settings from a peer to the manager, which checks whether they belong to this cluster."""
         try:
             agreed = Agreed.parse(zlib.decompress(packet.agreed).decode())
         except (zlib.error, AgreedError, UnicodeDecodeError):
-            return  # of a newer release: it is told again, and the file on this node has to be renewed by hand
+            # from a newer release; the peer will resend them, and this node's file must be updated by hand
+            return
         if agreed.epoch > self._changeover.target.epoch:
             self._outbox.to_manager(group.SettingsHeard(agreed=agreed))
 
     def _change_over(self, now: int) -> None:
-        """A look with each beat."""
+        """Advance a change of settings. This is called with each beat."""
         changeover = self._changeover
         peers = self.detector.peers.values()
         is_other = changeover.keep_pace(peer.token_ms for peer in peers if peer.token_ms)
@@ -553,7 +572,7 @@ class HeartbeatEngine:
             )
 
     def _holds_up(self, peer: Peer) -> bool:
-        """Whether it is heard, and would be lost if the former settings ended here."""
+        """Return whether the peer is heard but would be lost if this node dropped the old settings now."""
         target = self._changeover.target
         if not peer.heard or peer.node in self.configuration.leaving:
             return False
@@ -564,7 +583,7 @@ class HeartbeatEngine:
         return bool(ways) and not any(way.up and way.heard_there for way in ways)
 
     def _adopt(self, now: int) -> None:
-        """Work by what the changeover says."""
+        """Switch all parts to the changeover's current configuration."""
         former, present = self.configuration, self._changeover.present
         self.configuration = present
         turns = self.detector.adopt(present)
@@ -602,8 +621,11 @@ class HeartbeatEngine:
                     self._diagnose("one-way", node, name, {"direction": "we hear the peer, it does not hear us"}, now)
 
     def _on_unreadable(self, event: LinkTrouble, now: int) -> None:
-        """A peer wrote in a version that this node does not speak. It may yet hear us and write in one that both do; if
-        it does not for a token, no version is shared."""
+        """Handle a packet in a protocol version that this node does not support.
+
+        The peer may still hear us and switch to a common version. If it has not done so after one token, report that
+        there is none.
+        """
         if event.peer is None or self.detector.hears(event.peer):
             return
         if now - self._unreadable_since.setdefault(event.peer, now) < self.configuration.token_ns:
@@ -619,7 +641,9 @@ class HeartbeatEngine:
         self._diagnose("version", event.peer, event.link, fields, now)
 
     def _is_lasting(self, event: LinkTrouble, now: int) -> bool:
-        """Whether this goes on for longer than settings need to reach everybody."""
+        """Record a refused packet, and return whether the problem has lasted longer than new settings need to reach
+        every node.
+        """
         key = (event.code, event.peer, event.link)
         since, last = self._stranger_since.get(key, (now, now))
         if now - last > SETTINGS_NS:
@@ -628,7 +652,7 @@ class HeartbeatEngine:
         return now - since >= SETTINGS_NS
 
     def _diagnose(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int) -> None:
-        """Tell a diagnosis, but at most one of a kind in ten seconds."""
+        """Report a diagnosis, at most once in ten seconds for each code, peer and link."""
         key = (code, peer, link)
         at = self._diagnosed_at.get(key)
         if at is not None and now - at < group.DIAGNOSIS_GAP_NS:
@@ -644,5 +668,8 @@ class HeartbeatEngine:
 
 
 def _may_be_of_settings(trouble: LinkTrouble) -> bool:
-    """What a node with other settings causes; "garbage" from a known peer may be by a link that this node has not got yet."""
+    """Return whether differing settings could explain a refused packet.
+
+    "garbage" from a known peer may have come over a link that this node does not have yet.
+    """
     return trouble.code in DIFFERENT_SETTINGS or (trouble.code == "garbage" and trouble.peer is not None)

@@ -1,4 +1,7 @@
-"""What the embedded engine accepts, and what it asks for. The driver carries effects out in list order."""
+"""The events that the embedded engine accepts, and the effects that it returns.
+
+The driver is the program that runs the engine: the host or the simulator. It executes the effects in list order.
+"""
 
 from __future__ import annotations
 
@@ -19,20 +22,21 @@ from quorate.core.engine import ToManager as ToManager
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
 
-# What the embedded engine accepts. The driver (host or simulator) makes these; `now` comes beside each.
-#
-# The driver's duties:
-# * A packet is given only after header check, source check, seal and `replay.Gatekeeper` have passed it; Challenge and
-#   ChallengeAnswer stay below the engine, except for the answers to its MTU probes.
-# * An authentic packet written in a version that this node does not speak is not decoded but told as LinkTrouble
-#   "version" with the header's `version` and `oldest`. Answers to challenges are written in the version of what they answer.
-# * Sockets are drained before timers are fired, so that silence is judged after what has arrived was heard.
-# * Timers fire at or after their time, each once; a timer set again moves.
+# The driver creates the events below, and passes the current time `now` with each. Its duties are these. (1) It passes
+# a packet on only after the header check, the source check, the seal (authenticated encryption) and `replay.Gatekeeper`
+# have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for the answers to its MTU
+# probes. (2) It does not decode an authentic packet in an unsupported protocol version, but reports the problem
+# "version" with the header's `version` and `oldest`. It answers a challenge in the version of that challenge. (3) It
+# drains the sockets before it fires timers, so that timeouts are checked only after all received packets. (4) It fires
+# each timer once, at or after its time. Setting a timer again moves it.
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
-    """First event. `incarnation`: 128 random bits of this run. `counter_floor`: the highest value that `StoreCounter`
-    ever stored on this node; if there is none (a new disk), the wall clock's seconds."""
+    """The first event.
+
+    `incarnation` is 128 random bits that identify this run of the engine. `counter_floor` is the highest value that
+    `StoreCounter` has ever stored on this node or, if there is none (a new disk), the wall-clock time in seconds.
+    """
 
     incarnation: int
     counter_floor: int
@@ -47,21 +51,25 @@ class PacketReceived(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LinkFault(msgspec.Struct, frozen=True, kw_only=True):
-    """Sending on a link failed (no route, cable out, device gone). A report: only silence takes a peer away."""
+    """Sending on a link failed (no route, cable unplugged, device gone). This is only reported; only silence causes a
+    peer to be lost.
+    """
 
     link: str
     cause: str
 
 
 class CarrierTurned(msgspec.Struct, frozen=True, kw_only=True):
-    """The card of this node's end of a link has lost its carrier, or has one. A LinkFault that says so to people comes first."""
+    """The local NIC of a link has lost or regained its carrier. A `LinkFault` with a readable cause precedes a loss."""
 
     link: str
     has_carrier: bool
 
 
 class LinkTrouble(msgspec.Struct, frozen=True, kw_only=True):
-    """Something refused below the engine (bad seal, replay, foreign cluster, ...): a Diagnosis, rate limited here."""
+    """A packet was refused below the engine (bad seal, replay, foreign cluster, ...). The engine reports it as a
+    rate-limited `Diagnosis`.
+    """
 
     code: str
     peer: NodeId | None
@@ -70,7 +78,9 @@ class LinkTrouble(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StopRequested(msgspec.Struct, frozen=True, kw_only=True):
-    """Orderly end of this engine (SIGTERM): says good-bye. No event may follow; the driver exits after the effects."""
+    """Stop the engine cleanly (SIGTERM), sending a good-bye to the peers. No event may follow; the driver exits after
+    the effects.
+    """
 
     cause: str
 
@@ -90,7 +100,7 @@ Event = Union[
 
 
 class Priority(IntEnum):
-    """Order on a slow link; lower goes first."""
+    """The send priority on a slow link. Lower values go first."""
 
     BEAT = 0
     CONTROL = 1
@@ -99,23 +109,28 @@ class Priority(IntEnum):
 
 
 class SendPacket(msgspec.Struct, frozen=True):
-    """One packet to some peers over one link: encode and seal once, send to each. Losing it is allowed. Pacing of
-    slow links has been done; the driver sends at once and drops (reporting LinkFault) what the system refuses.
-    `version`: in which it is to be written; all these peers speak it. `datagram_bytes`: if it is not 0, the path has a small MTU, and a
-    larger packet is to be cut into parts of this size."""
+    """Send one packet to some peers over one link: encode and seal it once, and send it to each peer.
+
+    The packet may be lost. The engine has already paced slow links, so the driver sends at once. It drops a packet that
+    the system refuses, and reports a `LinkFault`.
+    """
 
     link: str
     peers: tuple[NodeId, ...]
     packet: wire.Packet
     priority: Priority
-    version: int
+    version: int  # the protocol version to encode in; all these peers support it
+    # if not 0, the path has a small MTU, and a larger packet must be split into parts of this size
     datagram_bytes: int = 0
 
 
 class StoreCounter(msgspec.Struct, frozen=True):
-    """Make this number durable: no view counter of a later run may be at or below it. The effects behind this one wait for it
-    only with `is_used`: a view counts on what was asked for before. Once in about a thousand views, and after each start of a
-    node, whose counter begins above all."""
+    """Store this number durably. The view counters of all later runs must be higher.
+
+    The following effects wait for the write only if `is_used` is true, which means that a view depends on the stored
+    value. The effect occurs about once in a thousand views, and after each start of a node, whose counter then begins
+    above all earlier ones.
+    """
 
     value: int
     is_used: bool = True
@@ -126,7 +141,9 @@ Effect = Union[SendPacket, Local]
 
 
 def in_runs(wanted: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
-    """The same in order. Packets in a row that go by one link to the same peers are one list: they can be sent together."""
+    """Yield the effects in order, grouping consecutive packets for the same link and peers into lists that can be sent
+    together.
+    """
     run: list[SendPacket] = []
     for effect in wanted:
         if run and not (isinstance(effect, SendPacket) and _go_together(run[0], effect)):
@@ -142,11 +159,13 @@ def in_runs(wanted: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
 
 def _go_together(one: SendPacket, other: SendPacket) -> bool:
     if isinstance(one.packet, wire.MtuProbe):
-        return False  # virtual interfaces pass a run of datagrams whatever their size, which would mislead a probe
+        # virtual interfaces pass a batch of datagrams whatever their size, which would mislead a probe
+        return False
     same_way = (one.link, one.peers, one.priority, one.datagram_bytes) == (
         other.link,
         other.peers,
         other.priority,
         other.datagram_bytes,
     )
-    return same_way and type(one.packet) is type(other.packet)  # a shared link takes some kinds to all of its nodes
+    # a shared link sends some packet types to all its nodes
+    return same_way and type(one.packet) is type(other.packet)

@@ -1,11 +1,13 @@
-"""Probes that measure the MTU of the path to a peer.
+"""Sends the probes that measure the MTU of the path to a peer.
 
-Decided here: when a search begins, and what its probes look like. Not decided here: what the answers mean (membership/path_mtu.py).
+This module decides when a search begins and what its probes look like. membership/path_mtu.py interprets the replies.
 
-A healthy cluster sends no probes. A search begins when a large packet has to be sent again and again, or when large heartbeats are missing
-in either direction. A path with a limit is searched again every few seconds, so that it gets full packets when it has healed.
+A healthy cluster sends no probes. A search begins when a large packet has to be resent repeatedly, or when large
+heartbeats are missing in either direction. A path with a limit is searched again every few seconds, so that it gets
+full packets once it has recovered.
 
-A probe is a challenge with padding. Every release answers challenges, so this works with peers that know nothing about probes.
+A probe is a `Challenge` packet with padding. Every release answers challenges, so this works with peers that know
+nothing about probes.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ _SIZES = 1 << 16  # a probe's nonce holds the number of its search and its size
 
 
 class MtuProbes:
-    """Searches the paths that may lose large packets. It sends one round of probes in each `retry_ns`."""
+    """Searches for the MTU of paths that may lose large packets, sending one round of probes every `retry_ns`."""
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
         self._configuration = configuration
@@ -41,7 +43,9 @@ class MtuProbes:
             self._begin_search(path, now)
 
     def check_path(self, path: PeerLink, now: int) -> None:
-        """Search a path if it has a limit or loses large heartbeats, unless it was searched lately. Called with each heartbeat."""
+        """Search a path that has a limit or loses large heartbeats, unless it was searched recently. This is called
+        with each heartbeat.
+        """
         is_doubtful = path.mtu.limit_bytes or path.loses_large_there or path.large_lost >= LARGE_BEATS_TO_SUSPECT
         if is_doubtful and (not path.mtu.search or now - path.mtu.searched_at >= SEARCH_AGAIN_NS):
             self._begin_search(path, now)
@@ -78,5 +82,5 @@ def _probe(search: int, size: int) -> wire.MtuProbe:
     nonce = -(search * _SIZES + size)
     excess = wire.sealed_bytes(wire.MtuProbe(nonce, bytes(size))) - size
     probe = wire.MtuProbe(nonce, bytes(size - excess))
-    shortfall = size - wire.sealed_bytes(probe)  # the length of a short padding takes one byte less
+    shortfall = size - wire.sealed_bytes(probe)  # the length prefix of a short padding takes one byte less
     return wire.MtuProbe(nonce, bytes(size - excess + shortfall))

@@ -1,10 +1,14 @@
-"""The agreed order of one view: what a member holds of it, how the coordinator makes it, and the submissions that wait to enter it.
+"""The data structures behind the total order of messages in one view (agreed member list).
 
-Decided here: numbering (one number for each block), what is missing, what is stable, whose turn it is. Not decided
-here: when a view begins and ends (core/membership), what delivery means (conversation.py).
+Messages are packed or split into blocks, and the view's coordinator gives each block one number. A block is *stable*
+once all members have received it. `OrderLog` holds a member's numbered blocks, `Sequencer` assigns the numbers on the
+coordinator, and `SubmissionQueue` holds the messages that wait to be ordered.
 
-Bounds: no number is given beyond stable + `window`, nor while `window_bytes` are not stable; a sender has at most `submit_window` blocks
-under way, so the coordinator's queues hold at most members x `submit_window` blocks.
+This module decides the numbering, which blocks are missing or stable, and which sender is next. It does not decide when
+a view begins and ends (core/membership), or what delivery involves (`OrderedDelivery`).
+
+Bounds: no number is assigned beyond stable + `window`, or while `window_bytes` are not yet stable. A sender has at most
+`submit_window` blocks in flight, so the coordinator's queues hold at most members x `submit_window` blocks.
 """
 
 from __future__ import annotations
@@ -18,12 +22,16 @@ from quorate.model.engine import wire
 from quorate.model.engine.wire import VERSION_OLDEST, Block, ViewKey
 
 RANGES_MAX = 16
-BULK_AFTER = 8  # blocks of others: then one with bulk has its turn, or its sender would hold the coordinator for deaf
+# after this many other blocks a bulk block is served, or its sender would consider the coordinator unresponsive
+BULK_AFTER = 8
 
 
 class OrderLog:
-    """Blocks of one view by number. `received`: without a gap up to here. `delivered` <= `received`. Blocks up to
-    `stable` are freed. `version`: in which the view's packets are written."""
+    """The blocks of one view, by number.
+
+    All blocks up to `received` have arrived, and `delivered` is at most `received`. Blocks up to `stable` have been
+    freed. `version` is the protocol version of the view's packets.
+    """
 
     def __init__(self, view: ViewKey, version: int = VERSION_OLDEST) -> None:
         self.view = view
@@ -35,7 +43,7 @@ class OrderLog:
         self.top = 0  # highest number known to exist
 
     def add(self, number: int, block: Block) -> bool:
-        """Whether the block is new."""
+        """Store a block, and return whether it is new."""
         if number <= self.received or number in self.blocks:
             return False
         self.blocks[number] = block
@@ -45,23 +53,25 @@ class OrderLog:
         return True
 
     def next_block(self, up_to: int | None = None) -> Block | None:
-        """The next block to deliver, counted as delivered by this call."""
+        """Return the next block to deliver and count it as delivered. Return None if there is none."""
         if self.delivered >= self.received or (up_to is not None and self.delivered >= up_to):
             return None
         self.delivered += 1
         return self.blocks[self.delivered]
 
     def free(self, stable: int) -> None:
+        """Discard the blocks up to `stable` that have been delivered."""
         stable = min(stable, self.delivered)
         for number in range(self.stable + 1, stable + 1):
             del self.blocks[number]
         self.stable = max(self.stable, stable)
 
     def beyond(self) -> list[int]:
+        """Return the sorted numbers of the blocks that are held beyond the first gap."""
         return sorted(number for number in self.blocks if number > self.received)
 
     def missing(self, up_to: int) -> tuple[tuple[int, int], ...]:
-        """The first RANGES_MAX inclusive ranges not held up to this number."""
+        """Return the first RANGES_MAX inclusive ranges of missing numbers up to `up_to`."""
         ranges: list[tuple[int, int]] = []
         start = self.received + 1
         for number in [*(n for n in self.beyond() if n <= up_to), up_to + 1]:
@@ -74,7 +84,9 @@ class OrderLog:
 
 
 class _Stream:
-    """What came from one sender in this view: `expected` is the next of its blocks; early ones wait."""
+    """The blocks that one sender has submitted in this view. `expected` is the next stream number; later blocks wait in
+    `early`.
+    """
 
     def __init__(self) -> None:
         self.expected = 1
@@ -83,18 +95,18 @@ class _Stream:
 
 
 class Sequencer:
-    """The coordinator's part: queues of submitted blocks, numbers, acknowledgements."""
+    """The coordinator's state: it queues submitted blocks, numbers them, and tracks acknowledgements."""
 
     def __init__(self, members: Iterable[int], window: int, submit_window: int, window_bytes: int) -> None:
         self.acked = {member: 0 for member in sorted(members)}
         self.acked_at = {member: 0 for member in self.acked}
         self._streams = {member: _Stream() for member in self.acked}
         self._turn = deque(self.acked)
-        self._since_bulk = 0  # blocks
+        self._since_bulk = 0  # blocks numbered since the last bulk block
         self._window = window
         self._window_bytes = window_bytes
         self._submit_window = submit_window
-        self._sizes: deque[int] = deque()  # of the blocks beyond stable
+        self._sizes: deque[int] = deque()  # the sizes of the blocks that are not stable yet
         self._unstable_bytes = 0
         self.top = 0
         self.stable = 0
@@ -111,8 +123,11 @@ class Sequencer:
             stream.expected += 1
 
     def next_block(self, window: int | None = None) -> Block | None:
-        """The block that gets the next number: senders in turn, those with bulk at their head only when no other
-        waits, or after `BULK_AFTER` others. `window` narrows the configured one."""
+        """Assign the next number to a waiting block and return it, or return None if no block may be numbered.
+
+        Senders are served round-robin. A sender whose next block is bulk is served only when no other is waiting, or
+        after `BULK_AFTER` other blocks. `window` overrides the configured window with a smaller one.
+        """
         if self.top >= self.stable + (window or self._window) or self._unstable_bytes >= self._window_bytes:
             return None
         sender = self._next_sender()
@@ -137,7 +152,7 @@ class Sequencer:
         return None
 
     def acknowledge(self, member: int, received: int, now: int) -> None:
-        """Note how far a member has received. `stable` grows when the slowest member has moved."""
+        """Record how far a member has received. `stable` advances when the slowest member does."""
         if member not in self.acked or not self.acked[member] < received <= self.top:
             return
         was = self.acked[member]
@@ -152,10 +167,11 @@ class Sequencer:
         return tuple(member for member, received in self.acked.items() if received < self.top)
 
 
-# What the manager asked to send, until its fate is known.
-# Decided here: numbering of submissions, cutting into blocks, when to wait for company (few packets under way: send at once; else fill
-# blocks), what is resent, what is lost at a view change. A submission leaves the queue when this node delivers it or when its fate is
-# unknown. Numbers grow over the life of the engine's run; fragments start anew in each view.
+# The submission queue holds each message from the manager until its outcome is known. It numbers the submissions, packs
+# or splits them into blocks, and determines what is resent and what is lost at a view change. With few packets in
+# flight, a block is sent at once; otherwise it waits until it is full. A submission leaves the queue when this node
+# delivers it, or when its outcome can no longer be determined. Submission numbers increase throughout the engine's run;
+# fragmentation restarts in each view.
 
 
 ITEM_OVERHEAD_BYTES = 5
@@ -163,22 +179,26 @@ ITEM_OVERHEAD_BYTES = 5
 
 class _Submission(msgspec.Struct):
     number: int
-    token: int | None  # None: its manager is gone
+    token: int | None  # None if its manager has left
     payload: bytes
     bulk: bool
 
 
 class SubmissionQueue:
-    """FIFO of one node. In a view: `outstanding` are (stream number, block, bulk) sent but not yet seen in the
-    order."""
+    """The FIFO of one node's submissions.
+
+    `outstanding` has (stream number, block, bulk) for each block that was sent in this view and has not been seen in
+    the order yet.
+    """
 
     def __init__(self, node: int) -> None:
         self._node = node
         self._last_number = 0
-        self._waiting: deque[_Submission] = deque()  # not, or only in part, put into blocks
+        self._waiting: deque[_Submission] = deque()  # not yet, or only partly, put into blocks
         self._offset = 0  # bytes of the first waiting submission that are in blocks
-        self._sent: deque[_Submission] = deque()  # wholly in blocks, not yet delivered
-        self._controls: deque[tuple[int, int]] = deque()  # (kind, manager's incarnation), before all else
+        self._sent: deque[_Submission] = deque()  # completely put into blocks, not yet delivered
+        # (kind, manager's incarnation); sent before everything else
+        self._controls: deque[tuple[int, int]] = deque()
         self.outstanding: deque[tuple[int, wire.Block, bool]] = deque()
         self.outstanding_bytes = 0
         self._stream = 0
@@ -190,13 +210,16 @@ class SubmissionQueue:
         self.queued_bytes += len(payload)
 
     def control(self, kind: int, incarnation: int) -> None:
-        """The manager's joining or leaving. What waits stays behind it, but a submission that is half sent is cut
-        off."""
+        """Queue the manager's join or leave. It goes ahead of waiting submissions, and cuts off one that is partly
+        sent.
+        """
         self._controls.append((kind, incarnation))
 
     def forget_manager(self) -> list[int]:
-        """Forget the manager's submissions, and return their tokens in order. What is not yet in blocks is dropped; what is under way will
-        be delivered without a token."""
+        """Forget the manager's submissions, and return their tokens in order.
+
+        Submissions that are not yet in blocks are dropped. Those in flight will be delivered without a token.
+        """
         tokens = [s.token for s in (*self._sent, *self._waiting) if s.token is not None]
         for submission in self._sent:
             submission.token = None
@@ -207,8 +230,11 @@ class SubmissionQueue:
         return tokens
 
     def begin_view(self, mark: int) -> list[int]:
-        """Everything not delivered starts anew, except what the merged mark says somebody may have delivered: those
-        tokens are returned as lost."""
+        """Requeue all undelivered submissions for a new view, and return the tokens of those that are lost.
+
+        A submission is lost if its number is at most `mark`, the merged high-water mark, because some member may have
+        delivered it.
+        """
         self._waiting.extendleft(reversed(self._sent))
         self._sent.clear()
         self.outstanding.clear()
@@ -231,8 +257,12 @@ class SubmissionQueue:
     def next_block(
         self, fragment_bytes: int, must_be_full: bool, large_bytes: int = 0
     ) -> tuple[int, wire.Block, bool] | None:
-        """Forms and counts as outstanding the next block, if there is one (and it is full, when it must be). `large_bytes`: of a message
-        that does not fit into an ordinary block; 0 means the same."""
+        """Form the next block and count it as outstanding. Return None if there is none, or if it must be full and is
+        not.
+
+        `large_bytes` is the block size for a message that does not fit into an ordinary block; 0 means
+        `fragment_bytes`.
+        """
         if self._controls:
             kind, incarnation = self._controls.popleft()
             return self._put(wire.Block(self._node, 0, kind, (str(incarnation).encode(),)), False)
@@ -282,12 +312,12 @@ class SubmissionQueue:
         return entry
 
     def seen(self) -> None:
-        """The order holds our next block."""
+        """Record that the oldest outstanding block has appeared in the order."""
         _, block, _ = self.outstanding.popleft()
         self.outstanding_bytes -= block.payload_bytes
 
     def delivered(self, number: int) -> int | None:
-        """Note that this node delivers its own submission. Returns the token, or None if its manager is gone."""
+        """Remove a submission that this node is delivering. Return its token, or None if its manager has left."""
         submission = self._sent.popleft()
         assert submission.number == number, f"delivered submission {number}, expected {submission.number}"
         self.queued_bytes -= len(submission.payload)

@@ -1,11 +1,13 @@
-"""Where the engine's machines put their effects: picks links, paces slow ones, remembers timers.
+"""Collects the effects of the engine's parts. It chooses links for packets, paces slow links, and tracks timers.
 
-Control packets go by every link to a peer (large ones not by slow links beside quick ones), the rest by its best one.
-A link with `bytes_per_second` is paced here: packets wait in order of priority, one beat only (the newest), and what
-exceeds the bound is dropped, for the order is repaired by asking again.
+Control packets are sent on every link to a peer, except that large ones avoid slow links if there is a fast one. Other
+packets use the best link.
 
-A peer behind a path with a small MTU gets its packets in smaller parts. A large packet that is sent again and again is the sign of such a
-path: `take_lossy_peers` names its receiver.
+A link with `bytes_per_second` is paced here. Packets wait in order of priority, and only the newest heartbeat is kept.
+Packets beyond the limit are dropped, which is safe because receivers request missing blocks again.
+
+A peer behind a path with a small MTU gets its packets in smaller parts. A large packet that is resent repeatedly
+indicates such a path, and `take_lossy_peers` returns its receiver.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ PACED_PACKETS_MAX = 64  # for each priority and slow link
 BURST_BYTES = 512
 SLOW_CONTROL_BYTES = 512
 REPEATS_TO_SUSPECT = 4
-REPEATS_KEPT_MAX = 4096  # packets that are counted; then the count begins again
+REPEATS_KEPT_MAX = 4096  # the most packets whose repeats are counted; then the counts are reset
 
 
 class _PacedLink:
@@ -44,10 +46,11 @@ class _PacedLink:
 
     def __init__(self, link: LinkConfiguration) -> None:
         self.link = link
-        self.free_at = 0  # when the bytes sent so far have left
+        self.free_at = 0  # when all bytes sent so far will have left the line
         self.waiting: tuple[deque[SendPacket], ...] = tuple(deque() for _ in Priority)
 
     def put(self, sending: SendPacket) -> bool:
+        """Queue a packet. Return False if it is dropped because the queue is full or already contains it."""
         queue = self.waiting[sending.priority]
         if sending.priority is Priority.BEAT:
             for older in [each for each in queue if each.peers == sending.peers]:
@@ -58,6 +61,7 @@ class _PacedLink:
         return True
 
     def take(self, now: int) -> list[SendPacket]:
+        """Remove and return the packets that may be sent now."""
         taken = []
         burst_ns = BURST_BYTES * SECOND // self.link.bytes_per_second
         while self.free_at <= now + burst_ns:
@@ -79,7 +83,7 @@ class _PacedLink:
 
 
 class Outbox:
-    """Collects the effects of one `handle`. The engine empties it with `take`."""
+    """Collects the effects of one call of the engine's `handle`. The engine empties it with `take`."""
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector) -> None:
         self._detector = detector
@@ -92,7 +96,7 @@ class Outbox:
         self.adopt(configuration)
 
     def adopt(self, configuration: EngineConfiguration) -> None:
-        """What waits for a link stays if the link does."""
+        """Switch to a new configuration. Links that remain keep their queued packets."""
         former = self._paced
         self._paced = {}
         for link in configuration.links:
@@ -112,7 +116,11 @@ class Outbox:
     def send(
         self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, priority: Priority, version: int | None = None
     ) -> None:
-        """Written in `version`, or, what belongs to no view, in the oldest that this node and the peer speak."""
+        """Send a packet on one link in protocol `version`.
+
+        Without a version, as for packets that belong to no view, use the oldest one that this node and each peer
+        support.
+        """
         if version is not None:
             self._send(SendPacket(link, peers, packet, priority, version))
             return
@@ -130,7 +138,7 @@ class Outbox:
             self.dropped += 1
 
     def _fit_to_paths(self, sending: SendPacket) -> list[SendPacket]:
-        """Give each peer behind a small MTU a copy of its own, with the size of its parts."""
+        """Give each peer behind a small MTU a separate copy of the effect, with the size of its parts."""
         sizes = {peer: size for peer in sending.peers if (size := self._detector.datagram_bytes(peer, sending.link))}
         if not sizes or wire.measures_mtu(sending.packet):
             return [sending]
@@ -154,7 +162,9 @@ class Outbox:
         return peers
 
     def control(self, peers: tuple[NodeId, ...], packet: wire.Packet, version: int | None = None) -> None:
-        """Send a control packet by every link that leads to each peer. A large one goes by a slow link only if there is no better."""
+        """Send a control packet on every link to each peer. A large packet uses a slow link only if there is no better
+        one.
+        """
         by_link: dict[str, list[NodeId]] = {}
         packet_bytes = wire.sealed_bytes(packet)
         for peer in peers:
@@ -174,7 +184,7 @@ class Outbox:
         priority: Priority = Priority.NORMAL,
         version: int | None = None,
     ) -> None:
-        """Send a packet by the best link to each peer, or by several where none is sure."""
+        """Send a packet on the best link to each peer, or on several if none is known to work in both directions."""
         by_link: dict[str, list[NodeId]] = {}
         for peer in peers:
             for link in self._detector.ways(peer):
@@ -189,8 +199,10 @@ class Outbox:
         priority: Priority = Priority.NORMAL,
         version: int | None = None,
     ) -> None:
-        """What was lost: by every quick link, since the best one may pass beats and lose just this (a path that takes no large
-        packets); by the best if all are slow."""
+        """Resend a lost packet on every fast link, or on the best link if all are slow.
+
+        The best link alone is not enough, because it may pass heartbeats and still lose large packets.
+        """
         if wire.sealed_bytes(packet) > DATAGRAM_BYTES_MIN:
             self._count_repeat(peer, (packet.view, packet.first))
         if self._detector.is_slow(peer):
@@ -222,4 +234,5 @@ class Outbox:
         self._timers.pop(name, None)
 
     def timer(self, name: str) -> int | None:
+        """Return the time for which a timer is set, or None."""
         return self._timers.get(name)

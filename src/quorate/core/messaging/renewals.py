@@ -1,7 +1,11 @@
-"""Renewals that ride on the heartbeats.
+"""Derives renewals of this node's self-fencing promise from heartbeats.
 
-A heartbeat echoes the timestamps of those that its sender has heard. If the sender is in this node's view, the echo proves that it had not
-given this node up when that heartbeat was sent. The feeder counts the votes (`core/promises/feeding`).
+The promise is that the node self-fences within a set time unless a majority keeps confirming it as a member. Each such
+confirmation is a renewal.
+
+A heartbeat echoes the timestamps of the heartbeats that its sender has received. If the sender is in this node's view
+(agreed member list), the echo proves that it had not given this node up when the echoed heartbeat was sent. The
+watchdog feeder counts the votes (`core/promises/feeding`).
 """
 
 from __future__ import annotations
@@ -14,7 +18,7 @@ from .conversation import Conversation
 
 
 class HeartbeatRenewals:
-    """Remembers for each peer the last own heartbeat that it has answered."""
+    """Records, for each peer, when this node sent the latest heartbeat that the peer has echoed."""
 
     def __init__(self, conversation: Conversation) -> None:
         self._conversation = conversation
@@ -24,8 +28,9 @@ class HeartbeatRenewals:
     def on_echo(self, peer: int, beat: wire.Beat, sent_at: int, now: int) -> None:
         """Count an echo, unless the peer is in another view or has agreed to leave this one.
 
-        Without a manager only those peers count that have been with this node since it had one. Another peer may have taken it for off,
-        and only a manager would learn that."""
+        While this node has no manager, only peers that have stayed with it since it last had one count. Any other peer
+        may have declared it stopped, and only a manager would find that out.
+        """
         conversation = self._conversation
         if conversation.view is None or beat.view != conversation.key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
             return

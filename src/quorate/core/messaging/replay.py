@@ -1,22 +1,23 @@
-"""Which authentic packets are also fresh: replay windows, and the admission of a peer's new incarnation.
+"""Replay protection: checks that authentic packets are also fresh, and admits new incarnations of peers.
 
-Decided here: whether an opened (authenticated, decoded) packet goes up to the engine, and what is answered below it.
-Not decided here: sealing and the nonces' randomness (host), and silence or membership (core/membership).
+An incarnation is one run of a peer's engine, and the seal is a packet's authenticated encryption. This module decides
+whether an opened (authenticated and decoded) packet is passed to the engine, and what is answered without involving the
+engine. Sealing and random nonces come from the host; timeouts and membership are in core/membership.
 
-* Each (peer, incarnation, link) has a window of 1,024 sequence numbers; a number seen, or older than the window, is a
-  replay.
-* A seal proves that a packet was made by an incarnation of the peer at some time, not that this incarnation lives.
-  So packets of an incarnation not yet admitted are answered by a Challenge with a fresh unpredictable nonce, and the
-  incarnation is admitted when it returns that nonce under its own seal. From then on the former incarnation is
-  retired for good.
-* A retired incarnation that still answers challenges means two nodes with one id: "duplicate-id".
-* The answers to the engine's MTU probes go up to it. They never admit an incarnation.
+* Each (peer, incarnation, link) has a window of 1,024 sequence numbers. A number that was already seen, or is older
+  than the window, is a replay.
+* A seal proves that an incarnation of the peer made the packet at some time, but not that this incarnation is still
+  alive. A packet from an incarnation that is not admitted yet is therefore answered with a Challenge that has a fresh,
+  unpredictable nonce. The incarnation is admitted when it returns that nonce under its own seal. The previous
+  incarnation is then retired permanently.
+* If a retired incarnation still answers challenges, two nodes have the same ID: "duplicate-id".
+* Answers to the engine's MTU probes are passed to the engine. They never admit an incarnation.
 
-Bounds: for each peer one admitted incarnation, 4 under challenge (the oldest makes room), 8 retired remembered, and one
-window for each link number.
+Bounds, for each peer: one admitted incarnation, 4 that are being challenged (the oldest is evicted), 8 retired ones,
+and one window for each link number.
 
-The driver, for each datagram: header -> cluster tag, configured source and address -> `is_replay` -> open the seal ->
-decode -> `opened`.
+For each datagram, the driver reads the header, checks the cluster tag and the configured source and address, calls
+`is_replay`, opens the seal, decodes the packet, and calls `check_packet`.
 """
 
 from __future__ import annotations
@@ -34,13 +35,12 @@ CHALLENGE_GAP_NS = 20 * MILLISECOND
 
 
 class PacketVerdict(msgspec.Struct, frozen=True):
-    """What to do with an opened packet: `deliver` it to the engine; send `answers` to the peer over the same link;
-    `code` is a Diagnosis code when something was wrong; `admitted` when this packet proved a new incarnation."""
+    """What the driver must do with an opened packet."""
 
-    deliver: bool = False
-    answers: tuple[wire.Packet, ...] = ()
-    code: str | None = None
-    admitted: bool = False
+    deliver: bool = False  # pass the packet to the engine
+    answers: tuple[wire.Packet, ...] = ()  # packets to send back to the peer on the same link
+    code: str | None = None  # a Diagnosis code if something was wrong
+    admitted: bool = False  # the packet has proved a new incarnation to be alive
 
 
 _DELIVER = PacketVerdict(deliver=True)
@@ -48,7 +48,7 @@ _DROP = PacketVerdict()
 
 
 class ReplayWindow:
-    """The last WINDOW sequence numbers of one stream, as one integer: bit i is `highest - i`."""
+    """The last WINDOW sequence numbers of one stream. Bit i of `seen` is set if the number `highest - i` was received."""
 
     __slots__ = ("highest", "seen")
 
@@ -73,6 +73,8 @@ _WINDOW_MASK = (1 << WINDOW) - 1
 
 
 class _Candidate(msgspec.Struct):
+    """An incarnation that has been challenged: the nonce, when it was made, and when it was last sent."""
+
     nonce: int
     made_at: int
     asked_at: int
@@ -86,20 +88,22 @@ class _Peer(msgspec.Struct):
 
 
 class Gatekeeper:
-    """Freshness for all peers of one node."""
+    """Checks the freshness of the packets from all peers of one node."""
 
     def __init__(self, peers: tuple[NodeId, ...]) -> None:
         self._peers = {peer: _Peer() for peer in peers}
 
     def follow(self, peers: tuple[NodeId, ...]) -> None:
-        """These are the peers from now on; those that stay keep what is known of them."""
+        """Replace the set of peers. Those that remain keep their state."""
         self._peers = {peer: self._peers.get(peer) or _Peer() for peer in peers}
 
     def admitted(self, peer: NodeId) -> int | None:
         return self._peers[peer].admitted
 
     def is_replay(self, peer: NodeId, link: int, incarnation: int, sequence: int) -> bool:
-        """Cheap check before the seal is opened; changes nothing."""
+        """Return whether the sequence number is a known replay. This is a cheap check before the seal is opened, and
+        changes nothing.
+        """
         state = self._peers[peer]
         if incarnation != state.admitted:
             return False
@@ -109,8 +113,10 @@ class Gatekeeper:
     def opened(
         self, peer: NodeId, link: int, incarnation: int, sequence: int, packet: wire.Packet, now: int, nonce: int
     ) -> PacketVerdict:
-        """Decide whether an authenticated packet is fresh and goes up to the engine. `nonce` is 63 fresh random bits, used only if a new
-        challenge has to be made."""
+        """Decide whether an authenticated packet is fresh and is passed to the engine.
+
+        `nonce` is 63 fresh random bits, which are used only if a new challenge is needed.
+        """
         state = self._peers[peer]
         if incarnation != state.admitted:
             return self._from_stranger(state, incarnation, packet, now, nonce)

@@ -1,20 +1,26 @@
-"""View changes: who proposes when, what a member promises, when a view begins.
+"""The view change protocol: which node proposes a view (member list) and when, what a member promises, and when the
+view is installed.
 
-One change is one round. The lowest node of the wanted members proposes; each member freezes its view and answers with
-its state; from all states the candidate concludes the Install (conclusion.py); each member delivers up to the cut and
-begins the view.
+Each change is one round. The candidate, which is the node with the lowest ID among the desired members, proposes the
+view. Each member freezes its current view and replies with its state. From all states, the candidate computes the
+`Install` packet (conclusion.py). Each member then delivers the old view's messages up to the agreed last one (the cut)
+and installs the new view.
 
-* A member answers only rounds not below the one it promised, and installs only the round it promised last: its state
-  in a later round must stay true.
-* It answers only if it hears every proposed member itself. So all in a view hear each other both ways.
-* A change waits `hold_ns` for others to join it, unless all who remain say that they hear exactly each other.
-* Who does not answer within `answer_ns` is left out of the next round; a candidate that does not propose within
-  `patience_ns` is done without. Both are shunned for as long only. Where several in turn do not propose, they are done without together:
-  else a node that none of them can talk to would wait for the first again as soon as it has given up the last.
-* While the settings' nodes change nothing is proposed or accepted that lacks a former member whom we hear: it may not know the
-  new ones yet.
-* After a pause of our own we ask for a new round, take no part in those of before, and for a window propose and accept
-  nothing that lacks a former member whom we hear: it may have lost us rightly, and will take us back.
+* A member answers only rounds that are not lower than the one that it has promised, as in Paxos. It installs only the
+  round that it promised last, because the state that it sent in a later round must stay true.
+* A member answers only if it hears every proposed member itself. All nodes in a view therefore hear each other in both
+  directions.
+* A change is delayed by `hold_ns` so that further changes can join it, unless all remaining nodes report that they hear
+  exactly each other.
+* A member that does not answer within `answer_ns` is left out of the next round, and so is a candidate that does not
+  propose within `patience_ns`. Both are shunned (excluded) only temporarily. If several candidates in a row fail to
+  propose, they are shunned together. Otherwise a node that none of them can reach would wait for the first again as
+  soon as it had given up on the last.
+* While the configured set of nodes is changing, no view is proposed or accepted that lacks a former member that is
+  still heard, because that member may not know the new nodes yet.
+* After this node was paused, it asks for a new round and takes no part in earlier ones. For a while, it also proposes
+  and accepts no view that lacks a former member that it still hears. That member may have dropped it for good reason,
+  and will readmit it.
 """
 
 from __future__ import annotations
@@ -31,11 +37,12 @@ from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId
 
 COUNTERS_RESERVED = 1000
-TOGETHER_NS = 30 * SECOND  # then who has not taken a change of nodes is no reason to stand still
+# after this time, a node that has not adopted a change of nodes no longer blocks view changes
+TOGETHER_NS = 30 * SECOND
 
 
 class Candidacy(msgspec.Struct):
-    """A round that this node leads, until all states are in."""
+    """A round that this node leads, until all members have sent their states."""
 
     round: wire.ViewKey
     members: tuple[tuple[int, int], ...]
@@ -43,18 +50,19 @@ class Candidacy(msgspec.Struct):
     states: dict[int, wire.StatePacket] = msgspec.field(default_factory=dict)
 
     def silent(self) -> tuple[NodeId, ...]:
+        """Return the members that have not sent their state yet."""
         return tuple(NodeId(node) for node, _ in self.members if node not in self.states)
 
 
 class Announcement(msgspec.Struct):
-    """An Install that some members have not confirmed."""
+    """An `Install` that some members have not confirmed yet."""
 
     install: wire.Install
     unconfirmed: list[NodeId]
 
 
 class ViewChanges:
-    """One node's part in the rounds."""
+    """One node's part of the view change protocol."""
 
     def __init__(
         self,
@@ -74,7 +82,8 @@ class ViewChanges:
         self._started_at = 0
         self.counter = 0
         self._stored = 0
-        self._stored_early = False  # nobody has waited for that yet
+        # the counter was stored in advance, and no effect has waited for that write yet
+        self._stored_early = False
         self.promised = wire.NO_KEY
         self._candidacy: Candidacy | None = None
         self._announcement: Announcement | None = None
@@ -82,13 +91,15 @@ class ViewChanges:
         self._wanted_since = 0
         self._waiting_since = 0
         self._not_before = 0
-        self._hurry = False
+        self._hurry = False  # propose without waiting for `hold_ns`
         self._paused_until = 0
         self._together_until = 0
-        self._void_round = wire.NO_KEY  # promised before a pause: what waited in the sockets of it is of the past
+        # promised before a pause; its packets that waited in the sockets are obsolete
+        self._void_round = wire.NO_KEY
         self.wants_reform = False
         self._disagree_since: dict[int, int] = {}
-        self._idle: set[int] = set()  # who should have proposed since the last view and has not; membership only
+        # candidates that have failed to propose since the last view; used only for membership tests
+        self._idle: set[int] = set()
 
     def start(self, run: int, counter_floor: int, now: int) -> None:
         self._run = run
@@ -100,11 +111,11 @@ class ViewChanges:
         self._configuration = configuration
 
     def stay_together(self, until: int) -> None:
-        """Keep the members together until `until`: so long nobody who is heard is left for others."""
+        """Until the time `until`, form no view that drops a member that is still heard."""
         self._together_until = until
 
     def in_use(self) -> frozenset[int]:
-        """Members of the present view, and of a round that this node leads."""
+        """Return the members of the current view and of any round that this node leads."""
         view = self._conversation.view
         members = {node for node, _ in self._candidacy.members} if self._candidacy is not None else set()
         return frozenset(members | set(view.runs if view is not None else ()))
@@ -113,7 +124,7 @@ class ViewChanges:
         self.counter = max(self.counter, counter)
 
     def consider(self, now: int) -> None:
-        """Looks whether a view change is due and whether it is this node's to propose."""
+        """Check whether a view change is due, and propose it if this node is the candidate."""
         self._reserve_counter(COUNTERS_RESERVED // 2)
         self._neighbourhood.forgive(now)
         wanted = self._neighbourhood.wanted(self._conversation.key, self.wants_reform, self._conversation.since)
@@ -152,7 +163,9 @@ class ViewChanges:
         return self._disagrees(NodeId(conversation.key[1]), now)
 
     def _disagrees(self, node: NodeId, now: int) -> bool:
-        """Whether a member has been in another view, or without one, for longer than a change takes."""
+        """Return whether a member asks for a new round, or has been in another view or in none for longer than a change
+        takes.
+        """
         flags = self._neighbourhood.flags_of(node)
         same = self._neighbourhood.view_of(node) == self._conversation.key
         if same and not flags & (wire.FLAG_FROZEN | wire.FLAG_REFORM):
@@ -179,7 +192,10 @@ class ViewChanges:
         self._propose(now)
 
     def _proposal_due(self, now: int) -> int | None:
-        """The time at which to propose the wanted members; None: not before something else happens (looked at again with each beat)."""
+        """Return the time at which to propose the desired members.
+
+        None means not until something else changes. The check is repeated with each heartbeat.
+        """
         configuration = self._configuration
         view = self._conversation.view
         if self._deserted(self._wanted, now):
@@ -197,8 +213,11 @@ class ViewChanges:
         return max(due, self._not_before)
 
     def _deserted(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
-        """The former members whom this node hears and whom these members lack. They count only after a pause of our own, while the
-        settings' nodes change, and for somebody who has older settings and may not know them all."""
+        """Return the former members that this node still hears, that `members` lacks, and that must not be dropped.
+
+        Dropping them is forbidden only after this node was paused, while the configured nodes change, and when
+        `members` adds a node that has older settings and may not know them all.
+        """
         view = self._conversation.view
         if view is None:
             return ()
@@ -209,12 +228,16 @@ class ViewChanges:
         return tuple(n for n in stays if self._detector.hears(n))
 
     def _is_behind(self, node: NodeId) -> bool:
+        """Return whether a node has older settings than this one."""
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch < self._configuration.epoch
 
     def _is_ahead(self, node: NodeId) -> bool:
-        """Whether a node has newer settings than this one. Such a node leaves nobody for a node with older settings, which is told the new
-        ones: that takes longer, and is no reason to go alone."""
+        """Return whether a node has newer settings than this one.
+
+        Such a node does not drop any member in favour of a node with older settings, but sends it the new ones first.
+        That takes longer, and is no reason for this node to form a view alone.
+        """
         peer = self._detector.peers.get(node)
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch
 
@@ -279,7 +302,7 @@ class ViewChanges:
         self._outbox.set_timer("round", now + wait)
 
     def on_round_timer(self, now: int) -> None:
-        """Sends again what has not been answered."""
+        """Resend the proposal or the `Install` to the members that have not answered."""
         if self._candidacy is not None:
             silent = self._candidacy.silent()
             self._outbox.control(silent, wire.Propose(self._candidacy.round, self._candidacy.members))
@@ -290,7 +313,7 @@ class ViewChanges:
         self.consider(now)
 
     def on_confirmed(self, peer: NodeId, view: wire.ViewKey) -> None:
-        """The peer shows that it is in this view."""
+        """Record that a peer has shown that it is in `view`."""
         announcement = self._announcement
         if announcement is None or announcement.install.round != view or peer not in announcement.unconfirmed:
             return
@@ -324,7 +347,11 @@ class ViewChanges:
             self._outbox.control((peer,), self._conversation.standing(packet.round))
 
     def _unheard(self, members: tuple[tuple[int, int], ...]) -> tuple[int, ...]:
-        """Proposed members that this node does not hear, or knows by another run; itself, if the run is not its own."""
+        """Return the proposed members that this node does not hear, or knows under a different run (engine
+        incarnation).
+
+        This node is included if the proposal does not name its current run.
+        """
         unheard = []
         for node, run in members:
             if node == self._me:
@@ -369,8 +396,11 @@ class ViewChanges:
         self._outbox.report("view", view=view.id, nodes=view.nodes, protocol=view.version)
 
     def _reserve_counter(self, margin: int = 0) -> None:
-        """What a view uses is stored before; `margin` does it early and beside everything else: neither a beat nor, as a rule, a
-        view waits for a disk."""
+        """Make sure that the view counter is stored on disk before a view uses it.
+
+        With a `margin`, the counter is stored early and in the background, so that heartbeats never wait for the disk
+        and views rarely do.
+        """
         is_new = self.counter + margin > self._stored
         if is_new:
             self._stored = self.counter + COUNTERS_RESERVED
@@ -379,8 +409,11 @@ class ViewChanges:
             self._outbox.store_counter(self._stored, is_used=not margin)
 
     def on_stall(self, gap: int, now: int) -> None:
-        """React to a stall: this node did nothing for `gap`, more than half a token, so others may have lost it. Beyond a token they
-        have."""
+        """Handle a stall in which this node did nothing for `gap` ns, which is more than half a token (the failure
+        detection timeout).
+
+        Other nodes may have declared it lost. If the gap exceeds a whole token, they certainly have.
+        """
         self._paused_until = now + self._configuration.proving_ns_max + self._configuration.pause_window_ns
         if gap > self._configuration.token_ns:
             self._candidacy = None

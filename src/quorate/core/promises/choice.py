@@ -1,7 +1,11 @@
-"""Which promise a node should make, by the cluster's options and settings.
+"""Chooses the self-fencing promise that a node should make, from the cluster's options and settings.
 
-An option only makes a node ask for a promise. When it may keep a weaker one is decided in `manager/own_promise`. The doctor and
-`quorate prove` use this module, too.
+A promise is a node's guarantee that its services are off within `off_ms` after its last renewal (confirmation by a
+majority). The feeder, which feeds the watchdog, enforces it. An arbiter is an external tie-breaker, which gives its
+vote as a time-limited grant.
+
+An option only makes a node request a promise. `manager/own_promise` decides when the node may switch to a weaker one.
+The doctor (the cluster's health check) and `quorate prove` also use this module.
 """
 
 from __future__ import annotations
@@ -19,17 +23,17 @@ from quorate.model.values import is_true
 from .feeding import WATCHDOG_MS
 
 FRESH_TOKENS = 2
-FRESH_MS_MIN = 2_000  # a grant is renewed once a second, whatever the token is
+FRESH_MS_MIN = 2_000  # a grant is renewed once a second, regardless of the token
 WATCHDOG_MS_MIN = 2_000
-WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's: a device that stands for the watchdogs of the nodes in its list
-_DETECTION_TOKENS = 4  # a release without promises has noticed its loss by then
+WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's device that represents the watchdogs of the nodes in its list
+_DETECTION_TOKENS = 4  # a release without promises has noticed by then that it is cut off
 
 
 class Timing(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings from which a promise follows. Times are in milliseconds."""
+    """The settings from which a promise is derived. Times are in milliseconds."""
 
     token_ms: int
-    watchdog_ms: int  # the configured timeout; 0: the nodes have no watchdog
+    watchdog_ms: int  # the configured timeout; 0 if the nodes have no watchdog
     arbiters: tuple[Arbiter, ...]
     stall_ms: int
     grace_ms: int
@@ -38,7 +42,9 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def fresh_ms(self) -> int:
-        """How long a renewal is fresh. With Corosync the managers renew, and they are less punctual than heartbeats."""
+        """How long a renewal counts as fresh. With Corosync, renewals come from the managers, which are less punctual
+        than heartbeats.
+        """
         return max(FRESH_MS_MIN, FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
 
     def fresh_ms_under(self, owed: Promise) -> int:
@@ -62,14 +68,16 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shortest_failover_ms(self) -> int:
-        """The least value of `failover-time` that the token and a watchdog allow, in whole seconds."""
+        """The lowest value of `failover-time` that the token and a watchdog allow, rounded up to whole seconds."""
         return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
 
 
 def reason_for_nothing(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> str:
-    """Return the code of the reason why the node should promise nothing, or "" if it should make a promise.
+    """Return the reason code if the node should make no promise, or "" if it should make one.
 
-    With stonith-watchdog-timeout the watchdog is a fence device. It then resets a node in maintenance and under any policy, as SBD does."""
+    With stonith-watchdog-timeout, the watchdog is a fence device. It then resets a node even in maintenance and under
+    any no-quorum-policy, as SBD does.
+    """
     if not has_feeder(timing.watchdog_ms, timing.arbiters):
         return "no-feeder"
     if timing.shares_quorum:
@@ -104,9 +112,11 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
 
 
 def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
-    """Return the promise of a node without which the others have no quorum, because some of them were shut down.
+    """Return the promise of a node that the others need for quorum, because some nodes were shut down.
 
-    Nothing can fail over from it anyway, and the next shutdown takes its quorum. It should then stop its services, and not be reset."""
+    No service can fail over from such a node anyway, and the next shutdown costs it its quorum. It should then stop its
+    services instead of being reset.
+    """
     usual = desired_promise(cib, options, timing, node)
     if not usual.off_ms or (usual.resets_when_idle and not _is_in_maintenance(cib, options, node)):
         return usual
@@ -120,9 +130,11 @@ def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing
 def assumed_promise(
     cib: Cib, options: ClusterOptions, timing: Timing, node: str, *, is_unarmed: bool = False
 ) -> Promise:
-    """Return what a node is taken to promise if it has stated nothing. Releases without promises keep this time, and wait for it.
+    """Return the promise that is assumed for a node that has not stated one.
 
-    Such a node has to notice its loss, wait for its arbiter and stop its services. If its manager hangs, the watchdog resets it."""
+    Releases without promises keep to this time, and wait for it. Such a node has to notice that it is cut off, wait for
+    its arbiter, and stop its services. If its manager hangs, the watchdog resets it.
+    """
     if is_unarmed:
         timing = msgspec.structs.replace(timing, watchdog_ms=0)
     reason = reason_for_nothing(cib, options, timing, node)

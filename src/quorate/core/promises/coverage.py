@@ -1,4 +1,6 @@
-"""Which of a node's resources its promise to self-fence covers."""
+"""Determines which of a node's resources are covered by its promise to self-fence when it loses contact with the
+majority.
+"""
 
 from __future__ import annotations
 
@@ -9,12 +11,17 @@ from quorate.model.entries import ActionRequest
 
 
 def needs_quorum(meta: Mapping[str, str]) -> bool:
-    """Return False for the start of a resource with `requires=nothing`: it may run anywhere at any time, so no node is reset for it."""
+    """Return False for the start of a resource with `requires=nothing`. It may run anywhere at any time, so no node is
+    reset because of it.
+    """
     return meta.get(start_rights.START_REQUIRES) != start_rights.NOTHING
 
 
 def covered_services(cib: Cib, starts: Iterable[ActionRequest]) -> Iterator[str]:
-    """Yield the covered ones of the resources that these requests have started. `requires` may have been raised since."""
+    """Yield the resources that `starts` have started and that the promise covers.
+
+    The CIB is checked as well, because `requires` may have been made stricter since the start.
+    """
     for request in starts:
         if request.agent_class != "stonith" and (
             needs_quorum(request.meta) or not start_rights.requires_nothing(cib, request.resource)

@@ -1,7 +1,12 @@
-"""The feeder's decisions: when the node was last renewed, whether the watchdog is fed, and whether a service may start.
+"""The decisions of the watchdog feeder: when the node was last renewed, whether to feed the watchdog, and whether a
+service may start.
 
-The daemon and the simulator both use this module. It implements rules 1, 2 and 5 of docs/decisions/0500-self-fencing-promises.md, and the
-first half of rule 9. Which promise a node makes is decided in `choice`.
+A node promises that its services are off within `off_ms` after its last renewal, which is the last time that a majority
+confirmed it. It *owes* a promise while other nodes may still rely on it. The feeder enforces the promise by ceasing to
+feed the watchdog, or by self-fencing.
+
+The daemon and the simulator both use this module. It implements rules 1, 2 and 5 of
+docs/decisions/0500-self-fencing-promises.md, and the first half of rule 9. `choice` decides which promise a node makes.
 """
 
 from __future__ import annotations
@@ -15,10 +20,11 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import NOTHING, FeederReport, FeederState, FeederTerms, Promise, Renewals, VoteRule
 from quorate.model.sentences import Sentence, say
 
-CHECK_NS = 500 * MILLISECOND  # between two turns of the feeder
-URGENT_CHECK_NS = 100 * MILLISECOND  # while the watchdog is not fed: a late renewal must save the node
-FEEDER_SILENT_NS = 3 * SECOND  # a feeder that has not checked for so long enforces nothing
-WATCHDOG_MS = 5_000  # the watchdog's timeout in the shortest promise that a node makes by itself
+CHECK_NS = 500 * MILLISECOND  # between two checks of the feeder
+# while the watchdog is not fed, so that a late renewal can still save the node
+URGENT_CHECK_NS = 100 * MILLISECOND
+FEEDER_SILENT_NS = 3 * SECOND  # a feeder that has not checked for this long is not enforcing anything
+WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node makes by default
 
 
 class Verdict(enum.Enum):
@@ -28,9 +34,11 @@ class Verdict(enum.Enum):
 
 
 def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
-    """Return the latest time since which a majority of every electorate has answered, or 0 if none has.
+    """Return the latest time since which a majority of every electorate has answered, or 0 if there is none.
 
-    The heartbeats count only until the grace of an absent manager is over, because the other nodes then take this node for lost."""
+    Heartbeats count only until the grace period of an absent manager is over, because the other nodes then regard this
+    node as lost.
+    """
     limit = renewals.manager_at + terms.requested.grace_ms * MILLISECOND
     answered = {peer: min(at, limit) for peer, at in renewals.peers}
     for peer, at in terms.peers:
@@ -40,10 +48,11 @@ def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
 
 
 def _majority_since(rule: VoteRule, answered: Mapping[int, int]) -> int:
+    """Return the latest time since which enough voters have answered to satisfy `rule`, or 0."""
     voters = [(answered.get(node, 0), votes, node) for node, votes in rule.votes]
     grants = [
         (min(at, answered.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants
-    ]  # the holder may be cut off since
+    ]  # the grant's holder may have been cut off since
     expected = sum(votes for _, votes in rule.votes)
     total = of_nodes = 0
     has_tie_breaker = False
@@ -69,7 +78,9 @@ def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, exp
 
 
 class Enforcer:
-    """Enforces one node's promise. At each turn, call `choose`, give the watchdog its timeout, call `enforce`, and obey `verdict`."""
+    """Enforces one node's promise. At each check, call `choose`, set the watchdog's timeout, call `enforce`, and act on
+    `verdict`.
+    """
 
     def __init__(self, former: FeederState | None = None) -> None:
         self.renewed_at = former.renewed_at if former is not None else 0
@@ -78,9 +89,11 @@ class Enforcer:
         self._was_serving = False
 
     def choose(self, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
-        """Take in the latest terms and renewals, and return the promise to enforce.
+        """Record the latest terms and renewals, and return the promise to enforce.
 
-        A serving node whose renewal is already late does not take on a stronger promise than it owes: that would reset it for nothing."""
+        A node that runs services and whose renewal is already late does not adopt a stronger promise than it owes,
+        because that would reset it needlessly.
+        """
         self._terms = terms
         renewed_at = max(self.renewed_at, last_renewal(terms, renewals, now))
         if renewed_at > self.renewed_at > 0 and self._was_serving and self.report.enforced.off_ms:
@@ -99,7 +112,8 @@ class Enforcer:
     def enforce(self, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
         """Enforce the promise as far as the watchdog allows. `reset_ms` and `problem` are as in `FeederReport`.
 
-        `is_pending` says that the watchdog has not been tried yet. The request then stays unanswered."""
+        `is_pending` means that the watchdog has not been tried yet. The request then stays unanswered.
+        """
         terms = self._terms
         assert terms is not None
         kept = terms.owed if terms.needs_watchdog and not reset_ms else promise
@@ -115,16 +129,19 @@ class Enforcer:
 
     @property
     def deadline(self) -> int | None:
-        """The time at which this node must be off, or None while it need not be.
+        """The time by which this node must be off, or None if there is no such deadline.
 
-        If the watchdog is too slow for what the node owes, the feeder itself still keeps that time."""
+        If the watchdog is too slow for the promise that the node owes, the feeder itself still meets the deadline.
+        """
         terms, off_ms = self._terms, self.report.enforced.off_ms
         if terms is None or not terms.is_serving or not off_ms:
             return None
         return self._counted_from(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
 
     def _counted_from(self, terms: FeederTerms) -> int:
-        """Return the last renewal. Services that were found long after it get the whole time to stop."""
+        """Return the time of the last renewal or, if services were found long after it, of that discovery, so that they
+        get the full time to stop.
+        """
         return terms.found_at if terms.found_at > self.renewed_at + terms.fresh_ms * MILLISECOND else self.renewed_at
 
     def verdict(self, now: int) -> Verdict:
@@ -138,7 +155,7 @@ class Enforcer:
         return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= strikes_by else Verdict.STARVE
 
     def pause_ns(self, now: int) -> int:
-        """Return the time until the next turn."""
+        """Return the time until the next check."""
         deadline = self.deadline
         if deadline is None:
             return CHECK_NS
@@ -149,10 +166,11 @@ class Enforcer:
 
 
 def start_refusal(terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int) -> Sentence | None:
-    """Return why no service may be started or promoted now, or None if one may.
+    """Return the reason why no service may be started or promoted now, or None if one may.
 
-    The driver calls this after it has given `terms` to the feeder, and right before it runs the agent. A manager that hung after its
-    decision therefore starts nothing late."""
+    The driver calls this after it has given `terms` to the feeder, and right before it runs the agent. A manager that
+    hung after its decision therefore cannot start anything late.
+    """
     if not terms.owed.off_ms:
         return None
     if feeder is None or now > feeder.checked_at + FEEDER_SILENT_NS:

@@ -1,6 +1,10 @@
-"""What a node remembers of all nodes' promises. It is on the node's disk and in its hello.
+"""A node's record of the self-fencing promises of all nodes.
 
-Tables are merged entry by entry, and the later entry wins. So a promise does not depend on which configuration wins when partitions meet.
+A promise is a node's guarantee that its services are off within a set time after it loses the majority. The table is
+stored on the node's disk and sent in its hello, the message that managers exchange when the membership changes.
+
+Tables are merged entry by entry, and the later entry wins. A promise therefore does not depend on which configuration
+wins when partitions merge.
 """
 
 from __future__ import annotations
@@ -14,7 +18,9 @@ FORMAT = 1  # docs/upgrade.md, "What is stored"
 
 Term = tuple[
     int, int
-]  # when a partition had quorum: the number of the last majority's epoch, and the token of the grant that it needed
+    # identifies a period of quorum: the epoch number of the last majority, and the token of the arbiter's grant that it
+    # needed
+]
 
 
 class PromiseTable(msgspec.Struct, kw_only=True):
@@ -24,15 +30,16 @@ class PromiseTable(msgspec.Struct, kw_only=True):
     records: dict[str, PromiseRecord] = msgspec.field(default_factory=dict)
     expired: dict[str, Term] = msgspec.field(
         default_factory=dict
-    )  # in which term each node was last taken for off by its promise
+    )  # the term in which each node was last presumed off because its promise had expired
     trusted_lineage: int = (
-        0  # the highest with which this node may acquire a grant: a majority's, or one that the arbiters confirmed
+        # the highest lineage with which this node may acquire a grant: a majority's, or one that the arbiters confirmed
+        0
     )
-    owed: Promise = NOTHING  # the strongest promise of this node on which another node may still count
-    is_stated: bool = False  # this node has stated `owed`, so it is not released by a change of the options alone
+    owed: Promise = NOTHING  # the strongest promise of this node that another node may still rely on
+    is_stated: bool = False  # this node has announced `owed`, so a change of options alone does not release it
 
     def merge(self, other: PromiseTable) -> None:
-        """Take over what another node knows better."""
+        """Adopt the entries of another node's table that are newer."""
         for node, record in other.records.items():
             if node not in self.records or record.version > self.records[node].version:
                 self.records[node] = record
@@ -44,7 +51,9 @@ class PromiseTable(msgspec.Struct, kw_only=True):
 
     @property
     def binds_release(self) -> bool:
-        """Whether a release without promises must not run on this node, because it would not keep what the node owes."""
+        """Whether a software release without promises must not run on this node, because it would not keep the promise
+        that the node owes.
+        """
         return self.is_stated and self.owed.off_ms > 0
 
     def encode(self) -> bytes:

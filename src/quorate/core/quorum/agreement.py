@@ -1,11 +1,15 @@
-"""The cluster's settings as they change: which may follow which, and who votes by them.
+"""Rules for changing the cluster's agreed settings: which settings may follow which, and who votes under them.
 
-They stand in the CIB, in a set of their own (`model/settings/agreed`), and change by entries of the log in two steps, as the voters of
-`last_man_standing` do (`core/quorum/last_man`): first the former and the next electorate count, then, when everybody has that, the next
-alone. So any majority of the former that comes together later has a member that knows. (Joint consensus: D. Ongaro, 2014, section 4.3.)
+The settings are stored in their own property set in the CIB (`model/settings/agreed`). Log entries change them in two
+steps, like the voters of `last_man_standing` (`core/quorum/last_man`). First both the old and the new electorate (set
+of voters) count. Once every member has that step, only the new one counts. Any majority of the old electorate that
+forms later therefore has a member that knows of the change. (Joint consensus: D. Ongaro, 2014, section 4.3.)
 
-Decided here: the order of the steps, whatever the members' state. Whether absent nodes allow a change decides
-`core/replication/membership`, who begins one `core/manager/settings`.
+This module checks the order of the steps, regardless of the members' state. `core/replication/membership` decides
+whether absent nodes allow a change, and `core/manager/settings` decides which node begins one.
+
+An arbiter is an external tie-breaker that may have votes. An awaited node has been added to the settings but has not
+joined yet.
 """
 
 from __future__ import annotations
@@ -31,8 +35,11 @@ from .rights import Electorate
 
 
 def electorate_of(agreed: Agreed) -> Electorate:
-    """The electorate that these settings make, without the voters of `last_man_standing`, which stand elsewhere. A node that was added gets
-    its vote when it has come: until then all is as if it were not there."""
+    """Return the electorate that these settings define, ignoring the voters of `last_man_standing`, which are stored
+    elsewhere.
+
+    An added node gets its vote when it has joined. Until then it is treated as if it were not configured.
+    """
     seated = tuple(node for node in agreed.nodes if node.name not in agreed.awaited)
     quorum = _of_the_seated(agreed, seated) if agreed.awaited else agreed.quorum
     return Electorate(
@@ -48,7 +55,9 @@ def electorate_of(agreed: Agreed) -> Electorate:
 
 
 def _of_the_seated(agreed: Agreed, seated: Sequence[ConfiguredNode]) -> Quorum:
-    """Two that wait for a third have the options of a cluster of two."""
+    """Return the quorum options for the nodes that already vote. Two nodes that await a third use the options of a
+    two-node cluster.
+    """
     is_pair = (
         len(seated) == 2 and not agreed.quorum.auto_tie_breaker and not any(each.weight for each in agreed.arbiters)
     )
@@ -57,7 +66,9 @@ def _of_the_seated(agreed: Agreed, seated: Sequence[ConfiguredNode]) -> Quorum:
 
 
 def electorate_in(cib: Cib, local: Electorate) -> Electorate:
-    """Who votes by this configuration. `local`: by this node's file, which counts while nothing was agreed."""
+    """Return the electorate of this CIB. `local` comes from this node's file, and is used until settings have been
+    agreed.
+    """
     known = cib.derived.get("electorate")
     if known is None or known[0] != cib.configuration_changes:
         agreed = agreed_in(cib)
@@ -68,14 +79,16 @@ def electorate_in(cib: Cib, local: Electorate) -> Electorate:
 
 
 def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
-    """Who is asked: while a change is not over those of before, whose votes the former settings need."""
+    """Return the arbiters to ask. During a change these are the old ones, whose votes the old settings need."""
     return agreed.arbiters if agreed.former is None else agreed.former.arbiters
 
 
 def coming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
-    """Who is asked beside them while a change is not over, since the next settings need their votes. One that takes the place of another
-    has its name already, so each has one of its own until then. One that only gets other votes is here, too; `core/arbitration` asks it
-    once for both."""
+    """Return the additional arbiters to ask during a change, because the new settings need their votes.
+
+    A replacement may have the same name as the arbiter that it replaces, so each gets a suffix until the change is
+    over. An arbiter whose votes merely change is also included; `core/arbitration` asks it once for both roles.
+    """
     former = agreed.former
     if former is None:
         return ()
@@ -84,7 +97,7 @@ def coming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
 
 
 def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
-    """The names of the former arbiters that count for the former settings only."""
+    """Return the names of the arbiters that count only under the old settings."""
     former = agreed.former
     if former is None:
         return frozenset()
@@ -92,7 +105,9 @@ def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
 
 
 def begun(present: Agreed, following: Agreed) -> Agreed:
-    """The first step from one to the other. A node that is new has never been here."""
+    """Return the first step of a change from `present` to `following`. Nodes that have never joined are marked as
+    awaited.
+    """
     known = {node.name for node in present.nodes} - set(present.awaited)
     return msgspec.structs.replace(
         following,
@@ -104,30 +119,32 @@ def begun(present: Agreed, following: Agreed) -> Agreed:
 
 
 def arrival(present: Agreed, names: Collection[str]) -> Agreed:
-    """The first step by which nodes that were awaited, and are here, get their votes."""
+    """Return the first step of the change that gives votes to the awaited nodes `names`, which have now joined."""
     awaited = tuple(name for name in present.awaited if name not in names)
     return msgspec.structs.replace(present, epoch=present.epoch + 1, former=present, awaited=awaited)
 
 
 def is_arrival(step: Agreed) -> bool:
-    """Whether nothing but that is changed."""
+    """Return whether a step does nothing but give votes to awaited nodes."""
     former = step.former
     return former is not None and set(step.awaited) < set(former.awaited) and step.says_the_same(former)
 
 
 def ended(step: Agreed) -> Agreed:
-    """The second step: the former does not count any more."""
+    """Return the second step of a change, in which the old settings no longer count."""
     return msgspec.structs.replace(step, former=None)
 
 
 def undone(step: Agreed) -> Agreed:
-    """Another second step: back to the former, when what the change rests on is not so any more."""
+    """Return the alternative second step, which restores the old settings because the change's preconditions no longer
+    hold.
+    """
     assert step.former is not None
     return msgspec.structs.replace(step.former, epoch=step.epoch + 1)
 
 
 def objection(present: Agreed | None, following: Agreed) -> Said:
-    """Why the one cannot follow the other; "" when it can."""
+    """Return the reason why `following` cannot follow `present`, or "" if it can."""
     if present is None:
         is_first = following.epoch == 1 and following.former is None and bool(following.identity)
         return "" if is_first else say("refusals.settings-too-early")
@@ -147,6 +164,7 @@ def settings_xml(text: str) -> bytes:
 
 
 def change(agreed: Agreed, *, request: str, node: str, at: int, client: str, user: str = "") -> entries.Change:
+    """Return the log entry that writes these settings into the CIB."""
     return entries.Change(
         request=request,
         origin=node,
@@ -161,7 +179,7 @@ def change(agreed: Agreed, *, request: str, node: str, at: int, client: str, use
 
 
 def proposed(xml: bytes | None) -> Agreed | None:
-    """The settings that a change brings, if it is one of them. Raises AgreedError."""
+    """Return the settings in the XML of a CIB change, or None if it has none. Raises AgreedError."""
     if not xml or SET.encode() not in xml:
         return None
     root = etree.fromstring(xml)
@@ -170,24 +188,28 @@ def proposed(xml: bytes | None) -> Agreed | None:
     return Agreed.parse(text) if text else None
 
 
-# Who counts by the files, while the nodes have not agreed on settings yet.
-# Each node then counts by its own quorate.toml. Two that differ in the cluster's name, nodes, votes, quorum options or arbiters may both
-# find a majority, so together they have no right that rests on one. Links and times give no right, and may differ. Who has met such a
-# node remembers it, and tells whom it meets: the other may be acting by its own count, until it comes back with an equal file or is off.
-# Decided here: whether the files differ. Source of each node's word is its hello; a released version tells a digest only, and is not
-# judged.
+# Comparison of the nodes' files while no settings have been agreed yet. Each node then counts votes by its own
+# quorate.toml. Two nodes that differ in cluster name, nodes, votes, quorum options or arbiters may each find a
+# majority, so together they get no permission that depends on one. Links and timeouts grant no permission and may
+# differ. A node that has met such a node remembers it and informs every node that it meets, because the other node may
+# be acting on its own count until it returns with a matching file or is off. The code below decides whether the files
+# differ. Each node's settings come from its hello message. Released versions send only a digest there, and are not
+# compared.
 
-Counts = tuple[tuple[str, str], ...]  # (node, what it counts by), sorted
+Counts = tuple[tuple[str, str], ...]  # sorted pairs of node and its `voting_settings`
 
 
 def counted_by(file: Agreed) -> str:
-    """What of it decides who has rights; one line, the same for equal values."""
+    """Return the settings of a file that affect permissions, as one line that is the same for equal values."""
     return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS).text
 
 
 def gathered(hellos: Mapping[str, Hello]) -> Counts:
-    """What each member of a view counts votes by, and what the members heard of other nodes before. It is taken from the hellos, so it is
-    equal on all members."""
+    """Return the voting settings of each member of a view, and those that the members have heard earlier from other
+    nodes.
+
+    The result depends only on the hello messages, so it is the same on all members.
+    """
     return tuple(
         sorted(
             {
@@ -201,7 +223,9 @@ def gathered(hellos: Mapping[str, Hello]) -> Counts:
 
 
 def differing(counts: Counts, members: Iterable[str], presences: Mapping[str, Presence]) -> Counts:
-    """Every node's word, if they are not all the same; nothing when they are. Who is off counts by nothing."""
+    """Return the voting settings of all nodes that may be active if they differ, or () if they agree. Nodes that are
+    off are ignored.
+    """
     here = set(members)
     acting = tuple(
         pair for pair in counts if pair[0] in here or not writes_no_more(presences.get(pair[0], Presence.UNSEEN))
@@ -210,7 +234,9 @@ def differing(counts: Counts, members: Iterable[str], presences: Mapping[str, Pr
 
 
 def told_apart(counts: Counts, node: str) -> tuple[str, tuple[Sentence, ...]]:
-    """The first node that counts otherwise than this one, and what it has otherwise, a few words for each."""
+    """Return the first node whose voting settings differ from those of `node`, with a short message for each
+    difference.
+    """
     own = next((text for name, text in counts if name == node), "")
     other, theirs = next(((name, text) for name, text in counts if text != own), ("", ""))
     try:

@@ -1,10 +1,11 @@
-"""The conditions for a takeover, each of them a fencing *method*.
+"""The conditions for failover, each of which is a fencing *method*, and the time that a node's stops may take.
 
-Decided here: whether what an absent node may have held is free for certain. Not decided here: who may act (quorum), how
-a condition is brought about (fencing), what is then started (scheduler).
+This module decides whether the resources that an absent node may have run are certain to be stopped. It does not decide
+which partition may act (quorum), how a condition is brought about (fencing), or what is started afterwards (scheduler).
 
-An absent node is *settled* by exactly one method; anything else, silence above all, is "unknown", and unknown is never
-"stopped". Arbiters join this table as methods of their own.
+An absent node is known to be stopped (*settled*) by exactly one method. Anything else, and silence in particular, means
+"unknown", and unknown never counts as "stopped". Arbiters (external tie-breakers) appear in this table as methods of
+their own.
 """
 
 from __future__ import annotations
@@ -21,21 +22,21 @@ from quorate.model.values import is_true
 
 
 class Presence(enum.Enum):
-    """What the replicated state knows of a node."""
+    """The status of a node in the replicated state."""
 
-    UNSEEN = "unseen"  # configured; no sign of it since this cluster started
-    JOINING = "joining"  # its manager is a member that does not hold the view's state yet
+    UNSEEN = "unseen"  # configured, but not seen since this cluster started
+    JOINING = "joining"  # its manager is a member, but has not synchronized its state yet
     ONLINE = "online"  # a synced member
-    GRACED = "graced"  # node up, manager gone, its grace has not run out
-    LOST = "lost"  # gone without a word, or its grace ran out: owes fencing
-    DOWN = "down"  # power off confirmed by a device, or by the operator's hand
-    LEFT = "left"  # left after a committed shutdown, emptied
-    HOLDING = "holding"  # left after a committed shutdown while something ran on: its history says what
-    LAPSED = "lapsed"  # taken for off by the operator's standing word or by a lease that ran out
+    GRACED = "graced"  # the node is up but its manager is gone, and the grace period has not expired
+    LOST = "lost"  # lost unexpectedly, or its grace period expired; it must be fenced
+    DOWN = "down"  # power-off was confirmed by a fence device or by the operator
+    LEFT = "left"  # left after a committed shutdown, with no resources running
+    HOLDING = "holding"  # left after a committed shutdown with resources still running; its history lists them
+    LAPSED = "lapsed"  # presumed off, because the operator has configured that or because its lease expired
 
 
 class Method(enum.Enum):
-    """How an absent node was settled."""
+    """How an absent node came to be known as stopped."""
 
     POWER = "power"
     CLEAN = "clean"
@@ -46,33 +47,36 @@ _METHODS = {Presence.DOWN: Method.POWER, Presence.LEFT: Method.CLEAN, Presence.L
 
 
 def settled_by(presence: Presence) -> Method | None:
-    """The method by which a node of this presence is certainly without its resources; None while that is unknown."""
+    """Return the method by which a node with this status is certain to run no resources, or None while that is unknown."""
     return _METHODS.get(presence)
 
 
 def is_present(presence: Presence) -> bool:
-    """Counted as here: nothing of it may be taken over, and nothing needs to be."""
+    """Return whether the node counts as present, so that its resources neither may nor need to fail over."""
     return presence in (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
 
 
 def blocks_takeover(presence: Presence) -> bool:
-    """Absent and not settled: whatever it held may still be in use. Of a node that left while something ran on it is known exactly
-    what that is; the scheduler keeps that, and that alone, from being started elsewhere."""
+    """Return whether the node is absent and not known to be stopped, so that any resource may still be running on it.
+
+    A node that left with resources still running does not block failover. It is known exactly which resources those
+    are, and the scheduler keeps only those from starting elsewhere.
+    """
     return not is_present(presence) and settled_by(presence) is None and presence is not Presence.HOLDING
 
 
 def writes_no_more(presence: Presence) -> bool:
-    """Whether an absent node's replica of the log certainly takes part in nothing until it has said hello again."""
+    """Return whether an absent node's replica of the log is certain to stay inactive until the node rejoins."""
     return settled_by(presence) is not None or presence is Presence.HOLDING
 
 
-# How long the stops of a node may take by the configuration.
+# How long a node's stop operations may take, according to the configuration.
 
 STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout
 
 
 def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
-    """The `op` elements of a primitive, then those of its template."""
+    """Yield the `op` elements of a primitive, then those of its template."""
     template = cib.find_id(name) if (name := primitive.get("template")) else None
     for holder in (primitive, template):
         for operations in holder.iterchildren("operations") if holder is not None else ():
@@ -82,7 +86,7 @@ def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
 
 
 def stop_ms(cib: Cib, resource: str) -> int:
-    """How long the stop of a primitive, or of an instance of it, may take."""
+    """Return how long the stop of a primitive, or of one of its instances, may take."""
     primitive = cib.find_id(resource.partition(":")[0])
     defaults = cib.section("op_defaults")
     sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
@@ -94,7 +98,7 @@ def stop_ms(cib: Cib, resource: str) -> int:
 
 
 def _timeouts(operation: Element) -> list[str]:
-    """The time-outs of an operation: its own, and those in its meta attributes, whatever rules they stand under."""
+    """Return an operation's timeouts: its own, and those in its meta attributes, regardless of any rules."""
     inside = operation.iterfind("meta_attributes/nvpair")
     found = [operation.get("timeout"), *(pair.get("value") for pair in inside if pair.get("name") == "timeout")]
     return [text for text in found if text]
@@ -114,9 +118,10 @@ def longest_stop_ms(cib: Cib) -> int:
 
 
 def stop_limit_ms(cib: Cib) -> int:
-    """Return the longest timeout that is written for a stop or demotion, and at least the default.
+    """Return the longest timeout that is configured for a stop or a demotion, and at least the default.
 
-    Releases without promises give a node this time for all of its stops."""
+    Releases without self-fencing promises give a node this time for all of its stops.
+    """
     longest = 0
     resources = cib.section("resources")
     for operation in resources.iter("op") if resources is not None else ():
@@ -145,12 +150,12 @@ def clean_stop_ms(cib: Cib) -> int:
 
 
 def _stops_in_several_steps(resources: Element) -> bool:
-    """Return whether a demotion, a notification or the end of a container may come on top of a resource's stop."""
+    """Return whether stopping a resource may also involve a demotion, a notification or the stop of a container."""
     pairs = (pair for clone in resources.iter("clone") for pair in clone.iterfind("meta_attributes/nvpair"))
     has_steps = any(pair.get("name") in ("promotable", "notify") and is_true(pair.get("value")) for pair in pairs)
     return has_steps or next(resources.iter("master", "bundle"), None) is not None
 
 
 def all_stops_ms(cib: Cib, node: str) -> int:
-    """How long this node may take to stop what it holds: it stops one after the other."""
+    """Return how long a node may take to stop all its resources, one after another."""
     return max(stop_limit_ms(cib), sum(stop_ms(cib, resource) for resource in held(cib, node)))

@@ -1,16 +1,19 @@
-"""Last man standing: who votes is itself part of the replicated configuration.
+"""Last man standing: the set of voting nodes (the electorate) is itself part of the replicated configuration.
 
-Decided here: which nodes are in the electorate, when one leaves it or enters it again, and how the change is made so that
-no two sides can ever have a majority each, whatever part of the nodes knows of it.
+This module decides which nodes are in the electorate, when a node leaves or re-enters it, and how a change is made so
+that two partitions can never both have a majority, no matter which nodes know of the change.
 
-The electorate stands in the CIB, in a property set of its own (`SET`), and is changed by entries of the log like any
-configuration: durable, committed, carried by a snapshot, and the newest known to any member of a view counts, because the
-greatest position decides whose configuration that is. Each change has two steps. First both electorates count: a majority of
-the former *and* one of the next is needed, for rights and for commitment. When that is committed and everybody in the view
-has it, the former is dropped. So any majority of the former that comes together later has a member that knows. (The same idea
-as joint consensus in Raft, D. Ongaro, 2014, section 4.3.)
+The electorate is stored in its own property set in the CIB (`SET`), and log entries change it like any other
+configuration. It is therefore durable, committed and included in snapshots. The newest version known to any member of a
+view applies, because the member with the greatest log position supplies the configuration.
 
-Other changes of the configuration, a replacement of all of it too, leave the electorate as it is (`core/replication/guard`).
+Each change has two steps. First both electorates count: a majority of the former *and* one of the next is needed, both
+for the partition's permissions and to commit entries. When that step is committed and every member of the view has it,
+the former electorate is dropped. Any majority of the former that forms later therefore has a member that knows of the
+change. (This is the same idea as joint consensus in Raft, D. Ongaro, 2014, section 4.3.)
+
+Other configuration changes, even a complete replacement, leave the electorate as it is (`core/replication/guard`).
+
 Source for the behaviour: Corosync's votequorum(5), last_man_standing.
 """
 
@@ -34,11 +37,11 @@ NAME = "quorate-electorate"
 
 
 class Voters(msgspec.Struct, frozen=True, kw_only=True):
-    """`number` grows with every change. `former`: of a change that is not over; both must give a majority."""
+    """One version of the list of voting nodes."""
 
-    number: int
+    number: int  # increases with every change
     names: tuple[str, ...]
-    former: tuple[str, ...] = ()
+    former: tuple[str, ...] = ()  # the previous voters during a change; both lists must then give a majority
 
     @property
     def text(self) -> str:
@@ -47,7 +50,7 @@ class Voters(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse(text: str) -> Voters | None:
-    """The voters that a text names. None if it is no list of voters; then all nodes vote."""
+    """Parse a list of voters. Return None if the text is not such a list, in which case all nodes vote."""
     head, _, former = text.partition("/")
     number, *names = head.split() or [""]
     if not number.isdecimal() or not names:
@@ -56,12 +59,12 @@ def parse(text: str) -> Voters | None:
 
 
 def text_in(cib: Cib) -> str:
-    """The list of voters as it stands in its own property set, whatever other sets say. It is empty if all nodes vote."""
+    """Return the list of voters from its own property set, ignoring other sets. It is empty if all nodes vote."""
     return own_set_value(cib, SET, NAME)
 
 
 def current(electorate: Electorate, cib: Cib) -> Electorate:
-    """The electorate as the configuration has it now."""
+    """Return `electorate` with the voters that the CIB currently names."""
     voters = parse(text_in(cib)) if electorate.last_man_standing else None
     if voters is None:
         return electorate
@@ -72,7 +75,9 @@ def current(electorate: Electorate, cib: Cib) -> Electorate:
 def next_voters(
     electorate: Electorate, cib: Cib, present: Sequence[str], away_ns: Mapping[str, int], window_ns: int
 ) -> Voters | None:
-    """The next change, if there is one to make. `away_ns`: how long each absent node has been away."""
+    """Return the next version of the voters, or None if no change is needed. `away_ns` is how long each absent node has
+    been offline.
+    """
     known = parse(text_in(cib)) or Voters(number=0, names=tuple(electorate.votes))
     if known.former:
         return Voters(number=known.number + 1, names=known.names)

@@ -1,24 +1,30 @@
-"""The four rights of a node, as a pure function of what is known.
+"""Computes a partition's four permissions (`Rights`) as a pure function of the known facts.
 
-Decided here: may this partition *keep* what runs, *fence*, *write* the configuration, *take over*. The rules:
+The permissions are to *keep* running services, to *fence*, to *write* the configuration, and to *take over* the
+services of other nodes. An arbiter is an external tie-breaker that grants its votes to one partition or vetoes a
+partition. A graced node is up, but its manager is absent and still within its grace period. The engine is the
+membership layer (quorate's own or Corosync). The rules are:
 
-* Quorum: more than half of the expected votes among members (a graced manager's node counts: nothing moves because of
-  it) and arbiters whose grant this side holds. `two_node`: one vote of two is enough. `tie_breakers`: exactly half of the
-  votes is enough with the first of them among the members. `wait_for_all`: before a partition has any right from quorum,
-  one of its members must have been, since it was started, in a view with every configured node, or an arbiter has granted.
-  A node that has just been started, alone, while a change of the engine is open, must have looked on both (`manager/settings/switching`).
-* keep: quorum, or a policy that lets the partition go on (ignore, freeze), or the moment of thought after the loss of a
-  member in which an arbiter may still answer, or in which this node is the last to change its engine. demote keeps what is
-  not promoted; stop and suicide keep nothing.
-* fence: quorum, or policy ignore where no arbiter votes.
-* write: quorum, and the partition's epoch is durable where the log demands it (told by replication).
-* take over: what fence needs, and every absent node settled (`conditions`).
-* An objection by a vetoing arbiter takes all four and quorum, while a node is absent that is not settled; otherwise it is
-  told and changes nothing. One that has not spoken yet takes all but keep.
-* Nodes whose files differ in who counts (`agreement`), while nothing was agreed, have none but keep: nothing is begun or ended.
+* Quorum needs more than half of the expected votes. The votes of members count, including graced nodes (their absence
+  moves nothing), and so do those of arbiters whose grant this partition holds. With `two_node`, one vote of two is
+  enough. With `tie_breakers`, exactly half of the votes is enough if the first tie-breaker is a member.
+* With `wait_for_all`, quorum gives no permission until an arbiter has granted its votes, or until one member has, since
+  it started, been in a view with every configured node. A node that has just started alone while a change of engine is
+  unfinished must first have searched for peers on both engines (`manager/settings/switching`).
+* keep needs quorum, or a policy that lets the partition continue (ignore, freeze). It also holds during the short wait
+  after the loss of a member in which an arbiter may still answer, and while this node is the last to change its engine.
+  The policy demote keeps resources that are not promoted; stop and suicide keep nothing.
+* fence needs quorum, or the policy ignore if no arbiter has votes.
+* write needs quorum, and the partition's epoch must be durable where the log requires that (as reported by
+  replication).
+* take over needs the same as fence, and every absent node must be known to be stopped (`conditions`).
+* A veto by an arbiter removes quorum and all four permissions while any absent node is not known to be stopped.
+  Otherwise it is only reported. A vetoing arbiter that has not answered yet removes all permissions except keep.
+* If no settings have been agreed and the nodes' files differ in who votes (`agreement`), only keep remains: nothing is
+  started or stopped.
 
-Invariant: two partitions of one cluster never both have `take_over` by majority; with `two_node` or policy ignore it is
-the settling of the other that excludes it, so at most one is left alive to use it.
+Invariant: two partitions of one cluster never both have `take_over` by majority. With `two_node` or the policy ignore,
+a partition must first know that the other is stopped, so at most one is left alive to use the permission.
 
 Source: Corosync's votequorum(5) for the names and meaning of two_node and wait_for_all; Pacemaker Explained,
 no-quorum-policy.
@@ -33,24 +39,26 @@ import msgspec
 from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence, blocks_takeover
 
-# What arbiters have said to this side, as far as rights follow from it. A pure value: printed, compared, enumerated.
+# The arbiters' answers, as far as they affect permissions, are a plain value that can be printed, compared and
+# enumerated.
 
 
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
-    """What the arbiters have said to this side of the cluster. `granted`: votes of the arbiters whose grant this side holds. `awaited`:
-    votes of those that have not said a word in this view. `objections`: vetoing arbiters that object, or are silent, as "name:cause".
-    `unheard`: vetoing arbiters that have not said a word in this view, while the moment of thought lasts. `grace`: that moment, which
-    begins when a side that had quorum loses a member; only in it does the right to keep outlive the votes. `leaving`: of `granted`, the
-    votes of arbiters that only the former settings have, while a change of the settings is not over; `coming`: of those that only the next
-    ones have."""
+    """The answers that the arbiters have given to this partition.
 
-    granted: int = 0
+    The grace period begins when a partition that had quorum loses a member. Only during that period can the permission
+    to keep services outlast the votes.
+    """
+
+    granted: int = 0  # votes of the arbiters whose grant this partition holds
+    # during a settings change, the part of `granted` from arbiters that only the old settings have
     leaving: int = 0
-    coming: int = 0
-    awaited: int = 0
-    objections: tuple[str, ...] = ()
+    coming: int = 0  # the same for arbiters that only the new settings have
+    awaited: int = 0  # votes of the arbiters that have not answered in this view
+    objections: tuple[str, ...] = ()  # vetoing arbiters that object or are silent, as "name:cause"
+    # vetoing arbiters that have not answered in this view, during the grace period
     unheard: tuple[str, ...] = ()
-    grace: bool = False
+    grace: bool = False  # the grace period is running
 
 
 NOBODY_ASKED = Standing()
@@ -63,19 +71,19 @@ NO_RIGHTS = Rights(
 
 
 class Electorate(msgspec.Struct, frozen=True, kw_only=True):
-    """Who votes. `votes` by node name; `expected` their sum; `arbiter_votes` the sum of those that can grant.
-    `tie_breakers`: names, the first of which that has a vote breaks a tie. `voters`: who of the configured nodes votes now (None:
-    all; `core/quorum/last_man`). `former`: the electorate that is being left while a change is not over, of voters or of the cluster's
-    settings: it must give a majority too. `awaited`: nodes that were added and have not been here yet; they have a place and no vote."""
+    """The nodes and arbiters that vote, and the quorum options. `expected` is the sum of the nodes' votes."""
 
-    votes: Mapping[str, int]
+    votes: Mapping[str, int]  # by node name
     two_node: bool = False
     wait_for_all: bool = False
-    arbiter_votes: int = 0
-    tie_breakers: tuple[str, ...] = ()
+    arbiter_votes: int = 0  # the total votes of the arbiters that can grant
+    tie_breakers: tuple[str, ...] = ()  # node names; the first one that has a vote breaks a tie
     last_man_standing: bool = False
+    # the configured nodes that currently vote; None means all (`core/quorum/last_man`)
     voters: tuple[str, ...] | None = None
+    # during a change of voters or settings, the old electorate, which must also give a majority
     former: Electorate | None = None
+    # nodes that were added and have not joined yet; they are listed but have no vote
     awaited: tuple[str, ...] = ()
 
     @property
@@ -84,32 +92,40 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Every node that has a place here, of the former electorate too."""
+        """The names of all listed nodes, including awaited ones and those of the former electorate."""
         former = self.former.names if self.former is not None else ()
         return tuple(dict.fromkeys((*self.votes, *self.awaited, *former)))
 
     @property
     def majority(self) -> int:
-        """The least number of nodes' votes that two disjoint partitions cannot both have: of disks, for the log. Of a pair each may go on
-        alone, whatever votes it has, so only both are a majority."""
+        """The smallest number of node votes that two disjoint partitions cannot both have. The log uses it to count
+        copies on disk.
+
+        In a two-node cluster each node may continue alone, whatever its votes, so only both together are a majority.
+        """
         return self.expected if self._is_pair else self.expected // 2 + 1
 
     @property
     def needed(self) -> int:
-        """The least number of votes, arbiters' among them, that two sides cannot both have: for rights."""
+        """The number of votes needed for quorum: the smallest, including arbiters' votes, that two partitions cannot
+        both have (1 with `two_node`).
+        """
         if self._is_pair:
             return 1
         return (self.expected + self.arbiter_votes) // 2 + 1 if self.arbiter_votes else self.majority
 
     @property
     def tie_breaker(self) -> str | None:
-        """The node that breaks a tie, the same for everybody whoever is away: a later name counts only if the earlier ones
-        have no vote."""
+        """The node that breaks a tie. It does not depend on which nodes are offline: a later name counts only if the
+        earlier ones have no vote.
+        """
         return next((name for name in self.tie_breakers if self.count((name,))), None)
 
     @property
     def shares_quorum(self) -> bool:
-        """Whether each of two partitions may have quorum at the same time; while a change is not over, one that does not know of it."""
+        """Whether two partitions may have quorum at the same time. During a change, this includes a partition that does
+        not know of it.
+        """
         return self._is_pair or (self.former is not None and self.former.shares_quorum)
 
     @property
@@ -118,17 +134,21 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def counted(self) -> tuple[tuple[dict[str, int], int], ...]:
-        """The votes of the present voters, and how many of them are a majority, for each electorate that must agree."""
+        """For each electorate that must agree: the votes of its current voters, and how many votes are a majority."""
         voters = {name: votes for name, votes in self.votes.items() if self.voters is None or name in self.voters}
         return ((voters, self.majority), *(self.former.counted if self.former is not None else ()))
 
     def count(self, names: Mapping[str, Presence] | tuple[str, ...]) -> int:
+        """Return the total votes of those of `names` that currently vote."""
         voters = self.voters
         return sum(self.votes.get(name, 0) for name in names if voters is None or name in voters)
 
     def shuts_out(self, names: tuple[str, ...]) -> bool:
-        """Whether no partition without `names` can have quorum, whatever arbiters tell it. Never certain where nodes may leave
-        the electorate. While a change is not over the others may know of it or not."""
+        """Return whether no partition without `names` can have quorum, whatever the arbiters grant it.
+
+        This is never certain if nodes may leave the electorate. During a change it must hold for both electorates,
+        because the other nodes may not know of the change.
+        """
         others = self.expected - self.count(names)
         ties = 2 * others == self.expected and self.tie_breaker is not None and self.tie_breaker not in names
         alone = others + self.arbiter_votes < self.needed and not ties and not self.last_man_standing
@@ -136,7 +156,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def blocking_votes(self) -> int:
-        """The votes with which any nodes shut the others out, or 0 where that does not follow from their number."""
+        """The number of votes with which any set of nodes denies the others quorum, or 0 if no number guarantees that."""
         return (
             0
             if self.last_man_standing or self.tie_breaker is not None
@@ -144,35 +164,39 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def has_majority(self, names: tuple[str, ...]) -> bool:
-        """Whether these nodes are a majority of this electorate, and of the former one while a change is not over. The log counts disks by
-        it."""
+        """Return whether these nodes are a majority of this electorate and, during a change, of the former one.
+
+        The log uses this to count copies on disk.
+        """
         return self.count(names) >= self.majority and (self.former is None or self.former.has_majority(names))
 
 
 class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the rights follow from. `presences`: every node of the electorate (missing: unseen). `seen_all`: a member
-    has been in a complete view since it was started. `writable`: the log can commit configuration entries."""
+    """The facts from which a partition's permissions are computed."""
 
+    # the status of each node of the electorate; a missing node counts as unseen
     presences: Mapping[str, Presence]
-    seen_all: bool
+    seen_all: bool  # some member has been in a view with all nodes since it started
     synced: bool
-    writable: bool
+    writable: bool  # the log can commit configuration entries
     policy: str
     vetoed: bool = False  # by the engine's own quorum
-    disputed: bool = False  # nodes that may act count by different files
-    seeks_engine: bool = False  # the others may be together on another engine, and this node has not looked there yet
-    awaits_engine: bool = False  # all change their engine, and this node's has not ended yet: the others may be ahead
-    standing: Standing = NOBODY_ASKED
+    disputed: bool = False  # nodes that may be active count votes by different files
+    # the others may have formed a cluster on another engine, and this node has not checked there yet
+    seeks_engine: bool = False
+    # all nodes are changing engine and this node's has not stopped yet, so the others may be ahead
+    awaits_engine: bool = False
+    standing: Standing = NOBODY_ASKED  # the arbiters' answers
 
 
 def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> int:
-    """Votes of members that hold the state, and of graced nodes."""
+    """Return the votes of the synchronized members and of the graced nodes."""
     here = (Presence.ONLINE, Presence.GRACED)
     return electorate.count(tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in here))
 
 
 def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
-    """Exactly half of the votes, and the tie-breaking node among them."""
+    """Return whether the partition has exactly half of the votes, including the tie-breaking node."""
     breaker = electorate.tie_breaker
     if breaker is None or presences.get(breaker, Presence.UNSEEN) not in (Presence.ONLINE, Presence.GRACED):
         return False
@@ -180,7 +204,7 @@ def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> boo
 
 
 def is_quorate(electorate: Electorate, known: QuorumFacts) -> tuple[bool, str]:
-    """Whether this partition has quorum, and the code of the reason when it has not."""
+    """Return whether this partition has quorum, and the reason code if it does not."""
     if known.vetoed:
         return False, "vetoed"
     granted = known.standing.granted - (known.standing.leaving if electorate.former is not None else 0)
@@ -197,7 +221,7 @@ def is_quorate(electorate: Electorate, known: QuorumFacts) -> tuple[bool, str]:
 
 
 def _as_before(known: QuorumFacts) -> QuorumFacts:
-    """What counts for the electorate that is being left."""
+    """Return the facts without the votes of arbiters that only the new settings have."""
     standing = known.standing
     if not standing.coming:
         return known
@@ -207,7 +231,10 @@ def _as_before(known: QuorumFacts) -> QuorumFacts:
 
 
 def _is_deliberating(electorate: Electorate, known: QuorumFacts, contested: bool) -> bool:
-    """Whether an arbiter's word that is still to come may decide for this side, and the moment for it is not over."""
+    """Return whether an outstanding answer from an arbiter may still decide for this partition within the grace period.
+
+    `contested` means that some absent node is not known to be stopped.
+    """
     standing = known.standing
     if not standing.grace or (contested and standing.objections):
         return False
@@ -219,7 +246,7 @@ def _is_deliberating(electorate: Electorate, known: QuorumFacts, contested: bool
 
 
 def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
-    """The four rights of the partition that `known` describes."""
+    """Return the four permissions of the partition that `facts` describes."""
     policy = known.policy if known.policy in POLICIES else "stop"
     if not known.synced:
         return msgspec.structs.replace(NO_RIGHTS, policy=policy, why=(("all", "not-synced"),))
@@ -263,16 +290,17 @@ def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
     )
 
 
-# Whether two sides of a cut cluster may serve at the same time, were it not for fencing.
-# One rule for every number of nodes, policy and arbiter: it asks for the rights themselves. For each node that is cut off from the
-# others, and for the others that are cut off from it: may one side take over while the other may go on with what it runs? An arbiter that
-# grants does so to the side that takes over. Larger sides cannot do more than "all but one", so these divisions stand for all.
+# Could two partitions of a split cluster run services at the same time, if there were no fencing? One rule covers every
+# number of nodes, policy and arbiter, because it evaluates the permissions themselves. For each split into one node and
+# all the others, in both directions, it checks whether one partition may take over while the other may keep its
+# services. An arbiter is assumed to grant its votes to the partition that takes over. No other partition can do more
+# than "all but one", so these splits represent all.
 
-LEAVES_SERVICES = "demote"  # without quorum this policy stops only what is promoted
+LEAVES_SERVICES = "demote"  # without quorum, this policy stops only promoted resources
 
 
 def sides_may_overlap(electorate: Electorate, policy: str) -> bool:
-    """One side may take over, and the other goes on."""
+    """Return whether, after some split, one partition may take over while the other keeps its services."""
     return any(
         _may_take_over(electorate, policy, taking) and _goes_on(electorate, policy, left)
         for taking, left in _divisions(electorate)
@@ -280,11 +308,12 @@ def sides_may_overlap(electorate: Electorate, policy: str) -> bool:
 
 
 def one_may_take_over(electorate: Electorate, policy: str) -> bool:
-    """Whether after some cut there is a side that takes over what the other had."""
+    """Return whether, after some split, one partition may take over the services of the other."""
     return any(_may_take_over(electorate, policy, taking) for taking, _ in _divisions(electorate))
 
 
 def _divisions(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+    """Return each split into one node and the rest, in both orders."""
     names = tuple(electorate.votes)
     found = []
     for name in names if len(names) > 1 else ():

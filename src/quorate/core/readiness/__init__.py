@@ -1,11 +1,14 @@
-"""Which nodes could start a service, from the facts that they tell (`model/readiness`): what differs and would matter. Pure.
+"""Compares the facts that nodes report about a service (`model/readiness`), to find what would keep it from starting on
+each node.
 
-The node where it runs is the reference: there it works.
+The module does no I/O. The node where the service runs is the *reference*, because the service is known to work there.
+A `Lack` is one problem found on a node.
 
-Most facts must be equal, and a difference is a lack of the other node. Some are told only where something is wrong, such as a missing
-library. Others need a rule of their own (`special`): contents, numbers of users, ports, certificates.
+Most facts must be equal, and a difference is a problem of the other node. Some facts, such as a missing library, are
+reported only when something is wrong. Others need their own rule (`special`): file contents, user IDs, ports and
+certificates.
 
-What a service makes for itself is not compared: its logs, its process numbers, its sockets.
+Things that a service creates for itself, such as logs, PID files and sockets, are not compared.
 """
 
 from __future__ import annotations
@@ -23,15 +26,17 @@ from .special import SPECIAL, ComparedService, is_made
 
 Severity = Literal["error", "warning"]
 Facts = dict[tuple[str, str], Fact]
-ASKED_MAX = 400  # facts about which a node is asked again: they travel in one message
+ASKED_MAX = 400  # per node, because the follow-up questions travel in one message
 ASKED = ("path", "user", "group", "host", "locale")
 
 
 class _Rule(msgspec.Struct, frozen=True):
-    """Codes of the sentences: where the node has no such thing, and where it has another; "": that is no lack."""
+    """How to report one kind of fact that must equal the reference's. An empty message code means that the case is no
+    problem.
+    """
 
-    missing: str = ""
-    differs: str = ""
+    missing: str = ""  # message code if the node lacks the item
+    differs: str = ""  # message code if the node has a different value
     severity: Severity = "error"
 
 
@@ -54,7 +59,8 @@ _EQUAL: Mapping[str, _Rule] = {
     "limits": _Rule("", "drill.limits", "warning"),
     "way-out": _Rule("drill.no-way-out"),
 }
-# Told only where something is wrong; the same on the reference is no lack of this node
+# Facts that are reported only when something is wrong. If the reference reports the same, it is not a problem of this
+# node.
 _OWN: Mapping[str, tuple[str, Severity]] = {
     "damaged": ("drill.damaged", "error"),
     "unfinished": ("drill.unfinished", "error"),
@@ -66,7 +72,7 @@ _OWN: Mapping[str, tuple[str, Severity]] = {
 
 
 def reference(service: str, answers: Mapping[str, Readiness]) -> str | None:
-    """Where it runs; else the node that names most."""
+    """Return the node where the service runs, or else the node that reports the most facts about it."""
     told = {node: answer.services[service] for node, answer in sorted(answers.items()) if service in answer.services}
     if not told:
         return None
@@ -74,7 +80,10 @@ def reference(service: str, answers: Mapping[str, Readiness]) -> str | None:
 
 
 def questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
-    """What has to be asked once more, by node and service: what only the reference has found, and files that differ, by line."""
+    """Return the facts to request in a second round, by node and service.
+
+    These are the items that only the reference has found, and the line-by-line details of files that differ.
+    """
     found: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
 
     def ask(node: str, service: str, *fact: str) -> None:
@@ -101,8 +110,10 @@ def questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tup
 
 
 def lacks(answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int) -> tuple[Lack, ...]:
-    """What the nodes lack to run the services. `details` has the answers to `questions`. What is the same for several services is told
-    once. The worst comes first."""
+    """Return the problems that would keep the nodes from running the services, the most severe first.
+
+    `details` has the answers to `follow_up_questions`. A problem that affects several services is reported once.
+    """
     found: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
     for service in _services(answers):
         best = reference(service, answers)
@@ -159,7 +170,9 @@ def _of_pair(pair: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
 
 
 def _compared(pair: ComparedService, rule: _Rule, fact: Fact, own: Fact | None) -> Iterator[tuple[Severity, Sentence]]:
-    """What the node has not told is unknown, and not missing."""
+    """Yield a problem if the node's fact differs from the reference's. A fact that the node has not reported is
+    unknown, not missing.
+    """
     code = "" if own is None or own.value == fact.value else rule.differs if own.value else rule.missing
     if own is not None and code:
         value = own.value
@@ -170,5 +183,7 @@ def _compared(pair: ComparedService, rule: _Rule, fact: Fact, own: Fact | None) 
 
 
 def _is_covered(pair: ComparedService, fact: Fact) -> bool:
-    """Another sentence says it already, or the service makes it."""
+    """Return whether a missing directory needs no message, because another message reports it or it is created at run
+    time.
+    """
     return fact.kind == "made" and (is_made(fact.name, "folder") or pair.theirs.get(("path", fact.name)) is not None)

@@ -1,4 +1,9 @@
-"""Comparisons that need a rule of their own: paths, contents, packages, users' numbers, ports, certificates, and what programs say."""
+"""Readiness checks that need their own rule: paths, file contents, packages, user IDs, ports, certificates and the
+output of test commands.
+
+Each check takes the facts about one service on one node and on the reference node, where the service is known to work.
+It yields a severity and a localized message for each problem.
+"""
 
 from __future__ import annotations
 
@@ -14,27 +19,27 @@ from quorate.model.sentences import Said, Sentence, say
 Found = Iterator[tuple[Literal["error", "warning"], Sentence]]
 SOON_SECONDS = 21 * 86_400
 _ANY = ("0.0.0.0", "*", "::", "")  # noqa: S104 - read, not bound
-_OPEN = "policy accept;"  # the head of a chain of nftables that keeps nothing out by itself
+_OPEN = "policy accept;"  # ends the header of an nftables chain that blocks nothing by default
 _NO_SHELLS = ("nologin", "false")
 
 
 class ComparedService(msgspec.Struct, frozen=True, kw_only=True):
-    """A service on `node`, and on the `reference`, which may be the same. `is_active`: it runs on `node`."""
+    """The facts about one service on `node` and on the `reference` node, which may be the same node."""
 
     node: str
     reference: str
-    own: Mapping[tuple[str, str], Fact]
-    theirs: Mapping[tuple[str, str], Fact]
+    own: Mapping[tuple[str, str], Fact]  # the facts of `node`, by (kind, name)
+    theirs: Mapping[tuple[str, str], Fact]  # the facts of `reference`, by (kind, name)
     now: int
-    is_active: bool
-    packages: Mapping[str, str] = {}  # all that are installed on `node`; empty: unknown
+    is_active: bool  # the service runs on `node`
+    packages: Mapping[str, str] = {}  # all packages installed on `node`; empty if unknown
 
     def value(self, kind: str, name: str) -> str:
         fact = self.own.get((kind, name))
         return "" if fact is None else fact.value
 
     def of(self, kind: str) -> Iterator[Fact]:
-        """What the reference tells."""
+        """Return the reference node's non-empty facts of one kind."""
         return (fact for (each, _), fact in self.theirs.items() if each == kind and fact.value)
 
     def own_of(self, kind: str) -> Iterator[Fact]:
@@ -50,7 +55,9 @@ def _named_by(fact: Fact) -> Said:
 
 
 def _paths(pair: ComparedService) -> Found:
-    """A folder that is missing speaks for all below it, and a package that is missing for its files."""
+    """Report paths that differ. A missing directory is reported instead of its contents, and a missing package instead
+    of its files.
+    """
     missing: list[str] = []
     for fact in sorted(pair.of("path"), key=lambda each: each.name):
         own = pair.value("path", fact.name)
@@ -65,7 +72,8 @@ def _paths(pair: ComparedService) -> Found:
             continue
         missing.append(fact.name)
         yield "error", say("drill.no-path", path=fact.name, by=_named_by(fact), reference=pair.reference)
-    for fact in pair.own_of("path"):  # the service runs on, but would not start there again
+    # the service keeps running on the reference, but would not start there again
+    for fact in pair.own_of("path"):
         there = pair.theirs.get(("path", fact.name))
         if (
             there is not None
@@ -77,7 +85,7 @@ def _paths(pair: ComparedService) -> Found:
 
 
 def patterns(pair: ComparedService) -> Found:
-    """A file that only this node has is read only here, as by `include conf.d/*.conf`."""
+    """Report files that match a pattern only on this node and so are read only here, as with `include conf.d/*.conf`."""
     for fact in pair.own_of("pattern"):
         there = pair.theirs.get(("pattern", fact.name), fact).value.splitlines()
         for path in fact.value.splitlines():
@@ -104,7 +112,7 @@ def _contents(pair: ComparedService) -> Found:
 
 
 def _first_difference(own: str, other: Fact | None) -> int:
-    """The number of the first line of `own` that the other file does not have there; 0: unknown."""
+    """Return the number of the first line of `own` that differs from the other file, or 0 if that is unknown."""
     if not own or other is None:
         return 0
     mine, theirs = (
@@ -118,7 +126,11 @@ def _first_difference(own: str, other: Fact | None) -> int:
 
 
 def packages(pair: ComparedService) -> Found:
-    """Those of the service's own files one by one, the many on which they depend together."""
+    """Report missing packages and differing versions.
+
+    Versions of packages that contain the service's own files are reported individually, and those of their many
+    dependencies in one message.
+    """
     direct = {fact.value for fact in pair.of("from")}
     below = []
     for fact in pair.of("package") if pair.packages else ():
@@ -137,7 +149,9 @@ def packages(pair: ComparedService) -> Found:
 
 
 def _people(pair: ComparedService) -> Found:
-    """Numbers of users count only where files move with the service: these keep the number."""
+    """Report differences in users and groups. Numeric IDs matter only if files move with the service, because the files
+    keep their IDs.
+    """
     moves = [fact.name for fact in pair.of("on-disk")]
     for kind, code in (("user-number", "drill.user-number"), ("group-number", "drill.group-number")):
         for fact in pair.of(kind) if moves else ():
@@ -159,7 +173,7 @@ def _people(pair: ComparedService) -> Found:
 
 
 def _ports(pair: ComparedService) -> Found:
-    """What the service listens on where it runs must be free here."""
+    """Report ports that the service listens on at the reference node and that are already in use here."""
     if pair.is_active:
         return
     taken = {fact.name: fact.value for fact in pair.own_of("taken")}
@@ -182,7 +196,10 @@ def _day(value: str) -> str:
 
 
 def _guards(pair: ComparedService) -> Found:
-    """What keeps it from working here alone. A firewall is told by the first rule that only one of the two has."""
+    """Report security settings that would block the service on this node only.
+
+    A firewall difference is reported by the first rule that only one of the two nodes has.
+    """
     for fact in pair.own_of("confined"):
         there = pair.theirs.get(("confined", fact.name))
         if fact.value == "enforce" and there is not None and there.value != "enforce":
@@ -200,7 +217,9 @@ def _guards(pair: ComparedService) -> Found:
 
 
 def _certificates(pair: ComparedService) -> Found:
-    """Wherever they are; clients notice first."""
+    """Report invalid or expiring certificates on any node, including the reference. Clients would otherwise be the
+    first to notice.
+    """
     for fact in pair.own_of("certificate"):
         if not fact.value.isdigit():
             yield "error", say("drill.certificate-damaged", path=fact.name)
@@ -220,7 +239,7 @@ def _certificates(pair: ComparedService) -> Found:
 
 
 def _everywhere(pair: ComparedService) -> Found:
-    """What is wrong on a node whether the other has it too: the most common defects are on both."""
+    """Report defects of a node even if the reference has them too, because the most common defects affect both."""
     for fact in pair.own_of("in-fstab"):
         yield "error", say("drill.in-fstab", name=fact.name)
     for fact in pair.own_of("account-ended"):
@@ -237,12 +256,16 @@ def room(pair: ComparedService) -> Found:
         there = pair.theirs.get(("room", fact.name))
         if (
             fact.value != "read-only" or there is None or there.value != fact.value
-        ):  # the service runs there without writing to it
+        ):  # if it is read-only on the reference too, the service runs without writing to it
             yield "error", say(_ROOM[fact.value], path=fact.name)
 
 
 def _checks(pair: ComparedService) -> Found:
-    """An agent that refuses on the reference too refuses by nature: the service runs there. The service's own test is right everywhere."""
+    """Report a missing agent, and failures of the agent's validation or of the service's own test.
+
+    A validation that fails in the same way on the reference is ignored, because the service runs there. The service's
+    own test is trusted on every node.
+    """
     for (kind, name), fact in pair.own.items():
         if kind == "agent" and not fact.value:
             yield "error", say("drill.no-agent", name=name)
@@ -273,7 +296,7 @@ def _between(pair: ComparedService) -> Found:
 SPECIAL: tuple[Callable[[ComparedService], Found], ...] = (_between, _everywhere, _certificates, room, _checks)
 
 
-# What a service or the machine makes while it works: it is on one node and not on the other, and nothing is wrong.
+# Paths that a service or the system creates at run time. It is normal for them to exist on one node and not on another.
 
 _AT_RUNTIME = ("/run/", "/var/run/", "/var/lock/", "/var/cache/", "/var/spool/", "/var/log/", "/tmp/", "/var/tmp/")
 _VOLATILE = ("/run/", "/var/run/", "/var/lock/", "/tmp/", "/var/tmp/")
@@ -281,7 +304,9 @@ _ENDS = (".pid", ".sock", ".socket", ".log", ".lock", ".state", ".err", ".rdb", 
 
 
 def is_made(path: str, kind: str) -> bool:
-    """Whether a service or the machine makes this path while it works. Of folders, only those count that do not outlive a boot."""
+    """Return whether a service or the system creates this path at run time. A directory counts only if it does not
+    survive a reboot.
+    """
     if kind == "folder":
         return path.startswith(_VOLATILE)
     return kind in ("socket", "pipe") or path.startswith(_AT_RUNTIME) or path.endswith(_ENDS)

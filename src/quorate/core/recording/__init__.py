@@ -1,6 +1,8 @@
-"""What a manager heard, written down so that it can be played again: each event with a digest of its effects, and the manager's whole
-state from time to time (`checkpoint`).
+"""Recordings of a manager's input, for later replay.
 
-Nothing is opened here. `model/state/recording` has the frames of the files, `host/manager/recorder` writes them, and `analysis/replay`
-plays them.
+A recording contains each event with a digest of its effects and, from time to time, the manager's whole state
+(`checkpoint`).
+
+This package does no I/O. `model/state/recording` defines the file frames, `host/manager/recorder` writes them, and
+`analysis/replay` replays them.
 """

@@ -1,10 +1,10 @@
-"""A manager as bytes.
+"""Serializes a manager's whole state as a checkpoint, from which a recording can be replayed.
 
-A pickle, because the manager is a web of objects that refer to each other. It is never read by `pickle`: `restoring` makes values and
-state objects only. Documents stand beside the pickle.
+The format is a pickle, because the manager is a graph of objects that refer to each other. It is never loaded with
+`pickle`; `restoring` reads it and creates only values and state objects. CIB documents are stored next to the pickle.
 
-A class is written as the call `type(TAG)`, with its tag from `tags`. A class without a tag is written by module and name, so that the
-recording goes on; the tests report it.
+A class is written as the call `type(TAG)`, with its tag from `tags`. A class without a tag is written by module and
+name so that recording can continue, and the tests report it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,9 @@ from .tags import CLASS_TAGS, METHOD_TAGS, BoundMethod, CibReference, StructFiel
 
 
 class CibText(msgspec.Struct, frozen=True, array_like=True):
-    """A CIB: the attributes of its element, and the text of each child. `changes`: its `configuration_changes`."""
+    """A serialized CIB: its `configuration_changes` counter, the attributes of its root element, and the XML text of
+    each child.
+    """
 
     changes: int
     attributes: dict[str, str]
@@ -33,6 +35,8 @@ class CibText(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
+    """A pickled manager, and the CIB documents that the pickle refers to by index."""
+
     manager: bytes
     documents: tuple[CibText, ...]
 
@@ -41,7 +45,7 @@ _encoder = msgspec.msgpack.Encoder()
 
 
 def taken(manager: Manager) -> bytes:
-    """A checkpoint of the manager. Raises pickle.PicklingError for what no checkpoint can hold."""
+    """Return a checkpoint of the manager. Raises pickle.PicklingError for a value that a checkpoint cannot hold."""
     return finished(StatePickler, manager)
 
 
@@ -54,6 +58,8 @@ def finished(kind: type[StatePickler], manager: Manager) -> bytes:
 
 
 class StatePickler(pickle.Pickler):
+    """Pickles a manager's state. It writes classes and methods by tag, and collects CIBs in `documents`."""
+
     documents: list[CibText]
 
     def reducer_override(self, value: Any) -> Any:
@@ -70,7 +76,8 @@ class StatePickler(pickle.Pickler):
                     f"the method {value.__func__.__qualname__} has no tag in core/recording/tags.py"
                 )
             return BoundMethod, (METHOD_TAGS[value.__func__], value.__self__)
-        if isinstance(value, enum.Enum):  # by itself some releases of Python name `getattr`
+        # by default, some Python releases pickle an enum member through `getattr`
+        if isinstance(value, enum.Enum):
             return type(value), (value.value,)
         return NotImplemented
 

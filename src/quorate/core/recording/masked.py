@@ -1,10 +1,12 @@
-"""A recording without its secrets, which is played as exactly as the one that it comes from.
+"""Removes the secrets from a recording (a manager's checkpoint and the events that follow it), so that it still replays
+exactly.
 
-It is not enough to replace the values: nodes compare digests of the configuration, and a manager that hears another digest than its own
-acts otherwise. So two managers are played side by side, one with the secrets and one without. What they say differs in digests only, and
-these are replaced in all that is heard later. The digests of effects are those of the manager without secrets.
+Replacing the values is not enough. Nodes compare digests of the configuration, and a manager that receives a digest
+other than its own behaves differently. Two managers are therefore replayed side by side, one with the secrets and one
+without. Their messages differ only in digests, and those digests are replaced in all later events. The recorded digests
+of effects are those of the manager without secrets.
 
-What is a secret, the caller says (`Masks`).
+The caller defines what is secret (`Masks`).
 """
 
 from __future__ import annotations
@@ -33,12 +35,14 @@ from . import checkpoint
 from .moments import RecordedEvent, digest, event_of, is_retired, kind_of
 from .restoring import restore
 
-_BY_NAME = frozenset({"parameters", "meta", "attributes", "fields"})  # name -> value, as agents get them
+# fields that map names to values, as passed to agents
+_BY_NAME = frozenset({"parameters", "meta", "attributes", "fields"})
 _TEXTS = frozenset(
     {"reason", "output", "errors", "error", "message", "messages", "command", "text", "detail", "cause", "xpath"}
 )
-_SAID = frozenset({"said", "said_cause", "said_reason"})  # sentences: their fields may quote an agent
-_INSIDE = frozenset({"payload", "facts", "journal", "records"})  # encoded values within a value
+# localized messages, whose arguments may quote an agent
+_SAID = frozenset({"said", "said_cause", "said_reason"})
+_INSIDE = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
 _PACKED = frozenset({"state", "status"})
 _UNPACKED_MAX = 256 * 1024 * 1024
 _LINEAGES = b"<!-- quorate-lineages"
@@ -49,7 +53,9 @@ _PLAIN = frozenset(
 
 
 class Masks(Protocol):
-    """What is hidden. The same value always gets the same mark, and another one another mark."""
+    """Defines which values are secret and what replaces them. Equal values always get the same mask, and different
+    values different ones.
+    """
 
     def hides(self, name: str) -> bool: ...
     def instead(self, name: str, value: str) -> str: ...
@@ -58,18 +64,18 @@ class Masks(Protocol):
 
 
 class Unmaskable(SaidError):
-    """The end of a sentence."""
+    """Raised if a recording cannot be masked. The text is a clause that completes the caller's message."""
 
 
 class _Hider:
-    """Goes through decoded msgpack. `digests`: what stands in place of each."""
+    """Masks the secrets in decoded msgpack values. `digests` maps each original digest to its replacement."""
 
     def __init__(self, masks: Masks) -> None:
         self._masks = masks
         self.digests: dict[str, str] = {}
 
     def encoded(self, data: bytes | msgspec.Raw) -> bytes:
-        """The same bytes where nothing is hidden."""
+        """Mask msgpack data. Return the same bytes if it contains no secret."""
         before = decode_msgpack(data)
         after = self.value(before)
         return bytes(data) if after == before else msgspec.msgpack.encode(after)
@@ -134,7 +140,7 @@ def _unpacked(data: bytes) -> bytes:
 
 
 def _taken(manager: Manager, hider: _Hider) -> bytes:
-    """A checkpoint without secrets."""
+    """Return a checkpoint of the manager without secrets."""
 
     class Pickler(checkpoint.StatePickler):
         def reducer_override(self, value: Any) -> Any:
@@ -145,28 +151,29 @@ def _taken(manager: Manager, hider: _Hider) -> bytes:
             return checkpoint.text_of(_hidden(cib, hider), cib.configuration_changes)
 
     data = checkpoint.finished(Pickler, manager)
-    for former, new in hider.digests.items():  # as long as each other
+    for former, new in hider.digests.items():  # both have the same length, so the pickle stays valid
         data = data.replace(former.encode(), new.encode())
     return data
 
 
 def _instead(value: object, hider: _Hider) -> Any:
-    """How an object with secrets is pickled; None: as it is."""
+    """Return the pickle reduction of an object with its secrets masked, or None to pickle it unchanged."""
     if isinstance(value, RestartFacts):
         return _with(value, _kept=hider.encoded(value._kept) if value._kept else b"")
     if isinstance(value, Envelopes) and value._parts:
-        return _with(value, _parts={})  # a message that is half here
+        return _with(value, _parts={})  # drop partly received messages
     if not isinstance(value, msgspec.Struct):
         return None
     try:
         before = msgspec.msgpack.encode(value)
-    except (TypeError, NotImplementedError):  # it holds objects: they come by themselves
+    except (TypeError, NotImplementedError):  # it contains other objects, which the pickler visits separately
         return None
     after = hider.encoded(before)
     return None if after == before else checkpoint.reduce_struct(decode_msgpack(after, type(value)))
 
 
 def _with(value: object, **changed: object) -> Any:
+    """Return the default pickle reduction of an object, with the `changed` attributes replaced."""
     plain: tuple[Any, ...] = object.__reduce_ex__(value, 2)  # type: ignore[assignment]
     return (*plain[:2], {**vars(value), **changed})
 
@@ -176,8 +183,11 @@ def _hidden(cib: Cib, hider: _Hider) -> Cib:
 
 
 def masked(start: bytes, heard: Sequence[RecordedEvent], masks: Masks) -> tuple[bytes, list[RecordedEvent]] | None:
-    """The checkpoint and the events without secrets; None: there are none, and all may stay as it is. Raises Unmaskable, CheckpointError,
-    MomentError."""
+    """Return the checkpoint `start` and the events without secrets, or None if they contain none and can stay as they
+    are.
+
+    Raises Unmaskable, CheckpointError, MomentError.
+    """
     try:
         return _masked(restore(start), start, heard, _Hider(masks))
     except (msgspec.MsgspecError, pickle.PicklingError) as error:
@@ -204,6 +214,11 @@ def _masked(
 def _side_by_side(
     open_: Manager, hidden: Manager, heard: Sequence[RecordedEvent], events: Sequence[RecordedEvent], hider: _Hider
 ) -> Iterator[RecordedEvent]:
+    """Replay the events on the original and the masked manager, and yield the masked events with their new digests.
+
+    If the two managers diverge, or the original does not match the recording, the digest is altered so that a replay
+    notices.
+    """
     changes = open_.state.cib.configuration_changes
     for original, moment in zip(heard, events, strict=True):
         told = open_.handle(event_of(original), original.at)
@@ -220,6 +235,7 @@ def _side_by_side(
 
 
 def _learn_configuration(open_: Cib, hidden: Cib, hider: _Hider) -> None:
+    """Record which digests replace those of the original configuration."""
     one, other = open_.config_digest(), hidden.config_digest()
     hider.digests[one] = other
     hider.digests[_md5(one)] = _md5(other)
@@ -230,7 +246,7 @@ def _md5(text: str) -> str:
 
 
 def _learn_messages(told: Sequence[fx.Effect], without: Sequence[fx.Effect], hider: _Hider) -> None:
-    """Both say the same to the others, but for digests."""
+    """Record the digests in which the two managers' messages to other nodes differ. The messages are otherwise equal."""
     for one, other in zip(told, without, strict=False):
         if not isinstance(one, fx.ToEngine) or not isinstance(other, fx.ToEngine):
             continue
@@ -252,8 +268,12 @@ def _learn_messages(told: Sequence[fx.Effect], without: Sequence[fx.Effect], hid
 
 
 def _whole(heard: Sequence[RecordedEvent], hider: _Hider) -> list[RecordedEvent | None]:
-    """What stands in place of events with a part of a long message: these are put together first, for a secret may be cut in two, and
-    much of it is packed. Parts of a message that is not all here say nothing any more."""
+    """Return a masked replacement for each event that carries part of a long message, and None for events that need
+    none.
+
+    The parts are joined first, because a secret may span two parts and much of the content is compressed. The parts of
+    an incomplete message are emptied.
+    """
     found: list[RecordedEvent | None] = [None] * len(heard)
     open_: dict[tuple[object, ...], list[tuple[int, group.Delivered, entries.Envelope, entries.Part]]] = {}
     for place, moment in enumerate(heard):

@@ -1,4 +1,7 @@
-"""How the state that an earlier release recorded becomes the state of this one. Classes are named by their tags (`tags`).
+"""Migrates the manager state that an earlier release recorded to the classes of this release.
+
+Classes are identified by their tags (`tags`). A part is one of the manager's state machines. After changing a recorded
+class, do the following:
 
 | Change | What to do |
 |---|---|

@@ -1,7 +1,7 @@
-"""What a manager heard, event by event, as bytes and back.
+"""Encodes and decodes the events in a recording of a manager.
 
-Each event stands with the time at which it was handled, and with a digest of all that came of it: whoever plays the recording sees by it
-whether the same comes of it again.
+Each event is stored with the time at which it was handled and a digest of all its effects. A replay uses the digest to
+check that the event has the same effects again.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MomentError(SaidError):
-    """A recorded event cannot be read: it is damaged or of another release. The text is the end of a sentence."""
+    """Raised if a recorded event is damaged or comes from another release. The text is a clause that completes the
+    caller's message.
+    """
 
 
 Heard = tuple[int, ev.Outer, list[fx.Effect]]
@@ -41,15 +43,19 @@ Heard = tuple[int, ev.Outer, list[fx.Effect]]
 
 
 def _plain(value: object) -> object:
-    """A configuration changes while it waits to be written, and what changed it stands in the recording."""
+    """Encode a CIB as None when computing a digest, and reject any other unsupported type.
+
+    A CIB may change while its effect waits to be written, and the events that changed it are in the recording anyway.
+    """
     if isinstance(value, Cib):
         return None
-    # msgspec asks for this exception where a type cannot be written; `masked` counts on it, and the recorder goes on without the events
+    # msgspec expects this exception for a type that cannot be encoded. Masking relies on it, and the recorder continues
+    # without these events.
     raise NotImplementedError(f"no recording can hold a value of {type(value).__name__}")
 
 
 def _spell(tag: str) -> str:
-    """Return a tag as the frames of events spell it: `timer-fired` is `TimerFired`."""
+    """Return a tag as it is spelled in event frames: `timer-fired` becomes `TimerFired`."""
     return tag.title().replace("-", "")
 
 
@@ -78,7 +84,7 @@ def encode(heard: Iterable[Heard]) -> bytes:
 
 
 def decode(data: bytes) -> list[RecordedEvent]:
-    """The recorded events that the bytes hold. Raises MomentError."""
+    """Decode a list of recorded events. Raises MomentError."""
     try:
         return decoded(_moments, data)
     except msgspec.MsgspecError as error:
@@ -91,7 +97,7 @@ def is_retired(moment: RecordedEvent) -> bool:
 
 
 def event_of(moment: RecordedEvent) -> ev.Outer:
-    """The decoded event of a moment. Raises MomentError."""
+    """Decode the event inside a `RecordedEvent`. Raises MomentError."""
     decoder = _events.get(moment.kind)
     if decoder is None:
         raise MomentError(say("recordings.unknown-event", kind=moment.kind[:80]))

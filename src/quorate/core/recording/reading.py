@@ -1,12 +1,18 @@
-"""Reads a pickle without trust: it can make values and state objects of this program, and plain containers, and nothing else.
+"""A restricted unpickler for the checkpoints in recordings, which are untrusted input.
 
-`pickle.Unpickler` is not used: whatever class it is allowed to find it also calls, and a pickle can set attributes of classes. Here every
-instruction is carried out by a few lines that say what they accept. Classes are those of `quorate.core` and `quorate.model` that are
-loaded already; a class is never a value itself, and a function cannot be named.
+A checkpoint is the saved state of a cluster manager. The reader can build values and state objects of this program and
+plain containers, and nothing else.
 
-The state of an earlier release is migrated while it is read, by the tables in `format_1` and `migrations`.
+`pickle.Unpickler` is not used, because it calls any class that it is allowed to find, and a pickle can set attributes
+of classes. Instead, each opcode is executed by a few lines that spell out what they accept. Only classes of
+`quorate.core` and `quorate.model` that are already loaded can be used. A class is never a value itself, and a pickle
+cannot name a function.
 
-Source: the instructions as `pickletools` describes them.
+A checkpoint names a class by a fixed tag (see `tags`). A class is "retired" if this release no longer has it; its
+values are dropped. The state of an earlier release is migrated while it is read, by the tables in `format_1` and
+`migrations`.
+
+Source: the opcodes as `pickletools` describes them.
 """
 
 from __future__ import annotations
@@ -34,10 +40,10 @@ _CONTAINERS = {
     ("collections", "OrderedDict"): OrderedDict, ("collections", "deque"): deque, ("collections", "Counter"): Counter,
     ("collections", "defaultdict"): defaultdict,
 }  # fmt: skip
-_REBUILD = object()  # how msgspec's pickles make a struct of its fields by keyword
-_BY_TAG = object()  # `type(TAG)`, by which a checkpoint names a class
-LEFT_OUT = object()  # in place of a retired class, and of each of its values
-_UNSET = ("msgspec._core", "UNSET")  # what a field has that was left out
+_REBUILD = object()  # Stands for msgspec's `rebuild`, which builds a struct from keyword fields.
+_BY_TAG = object()  # Stands for `type(TAG)`, by which a checkpoint names a class.
+LEFT_OUT = object()  # The placeholder for a retired class and for each of its values.
+_UNSET = ("msgspec._core", "UNSET")  # The value of a field that was omitted.
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _GIVEN = frozenset(
     {
@@ -65,24 +71,31 @@ _TUPLES = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
 
 
 class CheckpointError(SaidError):
-    """A checkpoint cannot be read: it is damaged, of another release, or not made by this program. The text is the end of a sentence."""
+    """A checkpoint cannot be read: it is damaged, from another release, or not written by this program.
+
+    The message is worded as the end of a sentence.
+    """
 
 
 class _Class(msgspec.Struct, frozen=True):
-    """What a name stands for. The class itself never gets out: only something can be made of it."""
+    """A class reference on the stack. The wrapper lets a pickle instantiate the class, but never use it as a value."""
 
-    made: Any
+    made: Any  # The class, or one of the placeholders above.
     format_1_tag: str = ""  # Set if the class was named as in format 1, which has its own order of fields.
 
 
 class _Mark:
+    """The stack marker that the MARK opcode pushes."""
+
     pass
 
 
 class PickleReader:
-    """Reads one pickle without trusting it. For the classes in `makers`, a function of the caller's makes what stands in their place.
+    """A reader for one untrusted pickle.
 
-    `objects` lists the objects whose attributes were read.
+    `factories` maps a class to a function of the caller that builds the value in its place.
+
+    After `read`, `objects` lists the objects whose attributes were restored.
     """
 
     def __init__(self, data: bytes, makers: Mapping[type, Callable[..., object]]) -> None:
@@ -91,11 +104,11 @@ class PickleReader:
         self._stack: list[Any] = []
         self._memo: list[Any] = []
         self._has_retired = False
-        self._incomplete: dict[int, object] = {}  # The dicts that a retired value was left out of, by their ids.
+        self._incomplete: dict[int, object] = {}  # The dicts from which a retired value was dropped, by `id()`.
         self.objects: list[object] = []
 
     def read(self) -> object:
-        """The value that the pickle holds. Raises CheckpointError."""
+        """Return the value that the pickle holds. Raises CheckpointError."""
         if len(self._data) > BYTES_MAX:
             raise CheckpointError(say("recordings.too-long", most=BYTES_MAX))
         try:
@@ -234,7 +247,7 @@ class PickleReader:
         return CLASSES[tag]
 
     def _on_newobj(self, _: None) -> None:
-        """An object without its state: nothing of it is called."""
+        """Create an object without its state. None of its own methods is called."""
         arguments, made = self._value(), self._class().made
         if made is LEFT_OUT:
             self._stack.append(LEFT_OUT)
@@ -251,7 +264,7 @@ class PickleReader:
         return found
 
     def _on_reduce(self, _: None) -> None:
-        """A value from what it is made of."""
+        """Build a value from a class reference and its arguments."""
         arguments, named = self._value(), self._class()
         made = named.made
         if made is LEFT_OUT:
@@ -273,7 +286,7 @@ class PickleReader:
         elif made in _CONTAINERS.values():
             self._stack.append(made(*arguments))
         elif issubclass(made, enum.Enum):
-            (value,) = arguments  # with more of them an enumeration makes classes
+            (value,) = arguments  # With more arguments, calling an enum creates a class.
             self._stack.append(made(value))
         else:
             names = _field_order(named, len(arguments))
@@ -293,7 +306,7 @@ class PickleReader:
             raise
 
     def _on_build(self, _: None) -> None:
-        """Write an object's state into it as it is: no method of the object is called."""
+        """Write an object's state directly into it. No method of the object is called."""
         state, owner = self._value(), self._stack[-1]
         if owner is LEFT_OUT:
             return
@@ -309,6 +322,7 @@ class PickleReader:
         self.objects.append(owner)
 
 
+# Each `_on_*` method handles the opcode of that name.
 _ACTIONS: Mapping[str, Callable[[PickleReader, Any], None]] = {
     name.removeprefix("_on_").upper(): action for name, action in vars(PickleReader).items() if name.startswith("_on_")
 }
@@ -323,7 +337,7 @@ def _field_order(named: _Class, count: int) -> tuple[str, ...]:
 
 
 def _untagged_class(module: str, name: str) -> type:
-    """Return a container, or a class that is loaded already. Importing is code, too."""
+    """Return a container type or a class that is already loaded. Nothing is imported, because an import runs code."""
     plain = _CONTAINERS.get((module, name))
     if plain is not None:
         return plain

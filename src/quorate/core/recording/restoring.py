@@ -1,4 +1,7 @@
-"""A manager from a checkpoint, which may come from a stranger."""
+"""Restores a cluster manager from a checkpoint (its saved state in a recording), so that the recording can be replayed.
+
+The checkpoint may come from an untrusted source, or from an earlier release.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +25,23 @@ from .migrations import ADDED, RETIRED
 from .reading import LEFT_OUT, ROOMS, CheckpointError, PickleReader
 from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 
-# A manager from a checkpoint of an earlier release gets what that release did not have.
-# A manager that was just made stands beside it: what is missing is taken from there, and told to use the parts of the restored one. So
-# most recordings can be played after an upgrade; whether the same comes of them, their digests say.
+# A manager from a checkpoint of an earlier release lacks the attributes that were added since. They are copied from a
+# freshly built manager, and rewired to refer to the parts (component objects) of the restored one. So most recordings
+# can be replayed after an upgrade; their digests show whether the outcome is the same.
 
 
 def _complete(manager: Manager, objects: list[object]) -> None:
-    """Give a restored manager the attributes that it lacks. `objects` are all that were read from its checkpoint."""
+    """Give a restored manager the attributes that it lacks. `objects` lists all objects that were read from its
+    checkpoint.
+    """
     missing = [
         (owner, name, compute)
         for owner in objects
         for name, compute in ADDED.get(CLASS_TAGS.get(type(owner), ""), {}).items()
         if not hasattr(owner, name)
     ]
-    pairs: dict[int, tuple[object, object]] = {}  # by the fresh one, which is kept so that its number stays its own
+    # (restored, fresh), by `id(fresh)`. Keeping `fresh` alive keeps its id unique.
+    pairs: dict[int, tuple[object, object]] = {}
     _pair(manager, _fresh_manager(manager), pairs)
     for old, new in list(pairs.values()):
         for name, value in vars(new).items():
@@ -67,6 +73,7 @@ def _is_part(value: object) -> bool:
 
 
 def _pair(restored: object, fresh: object, pairs: dict[int, tuple[object, object]]) -> None:
+    """Record in `pairs` which restored part corresponds to each fresh part, recursively."""
     if id(fresh) in pairs or type(restored) is not type(fresh) or not _is_part(fresh):
         return
     pairs[id(fresh)] = restored, fresh
@@ -75,7 +82,7 @@ def _pair(restored: object, fresh: object, pairs: dict[int, tuple[object, object
 
 
 def _joined(value: Any, pairs: dict[int, tuple[object, object]], seen: set[int]) -> Any:
-    """A new part, which refers to the restored ones."""
+    """Return `value`, with its references to fresh parts replaced by references to the restored ones."""
     if id(value) in pairs:
         return pairs[id(value)][0]
     if isinstance(value, MethodType):
@@ -107,7 +114,9 @@ def _bind_method(name: object, owner: object) -> object:
 
 
 def restore(data: bytes) -> Manager:
-    """The manager as it was. Raises CheckpointError for whatever is no checkpoint of this release."""
+    """Return the manager that a checkpoint holds. Raises CheckpointError if `data` is not a checkpoint that this
+    release can read.
+    """
     try:
         checkpoint = decoded(_decoder, data)
         documents = [_document(text) for text in checkpoint.documents]
@@ -127,7 +136,7 @@ def restore(data: bytes) -> Manager:
         raise CheckpointError(say("recordings.no-manager", kind=type(manager).__name__))
     try:
         _complete(manager, reader.objects)
-    except Exception as error:  # whatever a stranger has put there
+    except Exception as error:  # Untrusted data can cause any exception.
         why = f"{type(error).__name__}: {str(error)[:200]}"
         raise CheckpointError(say("recordings.not-whole", why=why)) from None
     return manager

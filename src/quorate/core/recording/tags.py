@@ -1,9 +1,11 @@
-"""The fixed tags by which a recording names classes and methods.
+"""The fixed tags by which a recording (the saved state and input events of a cluster manager) names classes and
+methods.
 
 A tag never changes and is never used for anything else, whatever its class is called and wherever it lives. So renaming or moving a class
 only changes the reference here. `tests/unit/core/recording/test_tags.py` names each class that a manager can hold and that has no tag.
 
-To remove a class or a method, move its tag to `RETIRED` in `migrations`. That module also says how to add, rename and remove attributes.
+To remove a class or a method, move its tag to `RETIRED` in `migrations`. That module also says how to add, rename and
+remove attributes.
 """
 
 from __future__ import annotations
@@ -110,7 +112,7 @@ class BoundMethod:
 
 
 class CibReference:
-    """The placeholder for a `Cib` in a checkpoint: its number among the documents."""
+    """The placeholder for a `Cib` in a checkpoint: its index in the checkpoint's list of documents."""
 
 
 class StructFields:

@@ -1,5 +1,8 @@
-"""Remote nodes: machines that run services and are no members. `hosts` is the cluster's side, `node` the remote machine's, `absent` calls
-those that could not be connected."""
+"""Remote nodes: machines that run services but are not cluster members, as with Pacemaker Remote.
+
+`hosts` is the cluster's end of a connection, and `node` is the remote machine's end. `absent` polls offline remote
+nodes. `rights` limits what a remote node may request.
+"""
 
 from __future__ import annotations
 

@@ -1,13 +1,15 @@
-"""Remote nodes that are away: they are connected again as soon as they answer.
+"""Polls offline remote nodes, so that they are reconnected as soon as they answer.
 
-One that was stopped or rebooted by its administrator has asked to leave, and the scheduler does not connect it while this wish stands in
-its attribute `shutdown`. Of others the start of the connection has failed, and like any other service it is not started there again until
-somebody clears the failure. For a service this makes sense: a person has to find the cause. But a remote node is perhaps back after an
-hour. So cluster nodes call it from time to time. When it answers, they delete the wish and clear the failures, as `crm resource cleanup`
+A remote node that its administrator stopped or rebooted has requested a shutdown, and the scheduler does not connect it
+while its `shutdown` attribute is set. For other nodes, the start of the connection resource has failed, and like any
+other service it is not started there again until somebody clears the failure. That makes sense for a service, where a
+person has to find the cause, but a remote node may simply be back after an hour. So cluster nodes periodically try to
+connect to it (a "call"). When it answers, they delete the attribute and clear the failures, as `crm resource cleanup`
 does, and the scheduler starts the connection.
 
-Decided here: which remote nodes are called, and how often. A node that answers and still cannot be connected is tried less and less often.
-Guest nodes are none of these: if their connection fails, the cluster starts their virtual machine again.
+This module decides which remote nodes are polled, and how often. A node that answers but still cannot be connected is
+tried with exponential backoff. Guest nodes are not polled: if their connection fails, the cluster restarts their
+virtual machine.
 """
 
 from __future__ import annotations
@@ -34,23 +36,23 @@ TIMER = "absent-remotes"
 CALL_NS, CALL_OF_OTHERS_NS = (
     5 * SECOND,
     20 * SECOND,
-)  # between two calls, by the DC and by others: the DC may have no way there
-PAUSE_NS_MIN, PAUSE_NS_MAX = 20 * SECOND, 3600 * SECOND  # after a node has answered
-_FIRST_CALL = 1 << 40  # the connections of this node have lower numbers
+)  # Poll intervals. Other nodes poll too, because the DC may have no route to the remote node.
+PAUSE_NS_MIN, PAUSE_NS_MAX = 20 * SECOND, 3600 * SECOND  # Bounds of the backoff after a node has answered.
+_FIRST_CALL = 1 << 40  # Call numbers start here, above those of this node's real connections.
 
 
 class Away(msgspec.Struct, frozen=True, kw_only=True):
-    """A remote node that is away, and is called from time to time. `has_left`: it has asked to leave."""
+    """An offline remote node that is polled periodically."""
 
     name: str
     address: str
     port: int
-    has_left: bool
-    has_failed: bool
+    has_left: bool  # It has requested a shutdown.
+    has_failed: bool  # A start of its connection has failed.
 
 
 class Absent(ManagerPart):
-    """Calls the remote nodes that are away, and has them connected when they answer."""
+    """Polls the offline remote nodes, and clears what blocks their connection when they answer."""
 
     EVENTS = (ev.Situation, ev.Applied, ev.RemoteHeard, ev.RemoteLost)
     TIMERS = (TIMER,)
@@ -58,12 +60,12 @@ class Absent(ManagerPart):
     def __init__(self, node: str, hosts: Hosts) -> None:
         self._node = node
         self._hosts = hosts
-        self._interval = 0  # ns between two calls; 0 on a node that may start nothing
-        self._is_waiting = False  # for its timer
-        self._calls = _FIRST_CALL
-        self._called: dict[str, tuple[int, Away]] = {}  # by name, with the number of the call that is under way
-        self._pauses: dict[str, int] = {}  # by name: how long the next pause is
-        self._not_before: dict[str, int] = {}
+        self._interval = 0  # Poll interval in ns; 0 on a node that may not start resources.
+        self._is_waiting = False  # The poll timer is set.
+        self._calls = _FIRST_CALL  # The number of the latest call.
+        self._called: dict[str, tuple[int, Away]] = {}  # The pending call and its number, by node name.
+        self._pauses: dict[str, int] = {}  # The next backoff in ns, by node name.
+        self._not_before: dict[str, int] = {}  # The earliest time of the next call, by node name.
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
         now = moment.now
@@ -106,14 +108,16 @@ class Absent(ManagerPart):
         return [*out, *self._wait(now)] if found else out
 
     def _answers(self, found: Away, now: int) -> list[fx.Effect]:
+        """Hang up, and clear the failures and the shutdown request so that the scheduler connects the node."""
         name = found.name
-        if self._hosts.serves(name):  # its connection was begun meanwhile, and has the line
+        if self._hosts.serves(name):  # A real connection was started in the meantime and now owns the socket.
             return []
         pause = self._pauses.get(name, PAUSE_NS_MIN)
         self._pauses[name] = min(2 * pause, PAUSE_NS_MAX)
         self._not_before[name] = now + pause
         out: list[fx.Effect] = [
-            fx.ToRemote(node=name, message=remote.Poke()),  # of a caller that says nothing it would warn
+            # The remote node would warn about a caller that sends nothing.
+            fx.ToRemote(node=name, message=remote.Poke()),
             fx.HangUp(node=name),
             fx.Report(severity="notice", code="remote-answers", fields={"node": name}),
         ]
@@ -125,7 +129,9 @@ class Absent(ManagerPart):
 
 
 def away(cib: Cib) -> Iterator[Away]:
-    """Remote nodes that nobody is connected to, or connecting to, and that nobody will connect to by himself."""
+    """Yield the remote nodes that no node is connected or connecting to, and that the scheduler will not connect on its
+    own.
+    """
     resources = cib.section("resources")
     templates = {each.get("id"): each for each in resources.iterchildren("template")} if resources is not None else {}
     for primitive in resources.iter("primitive") if resources is not None else ():
@@ -141,7 +147,7 @@ def away(cib: Cib) -> Iterator[Away]:
 
 
 def _has_failed(cib: Cib, connection: str) -> bool:
-    """Whether its start has, on any node."""
+    """Return whether a start of the connection has failed on any node."""
     return any(
         record.get("operation") == "start"
         and has_failed(number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", ""))

@@ -1,12 +1,18 @@
-"""The cluster's side: the connections that this node's manager serves for remote and guest nodes.
+"""The cluster's end of the connections to remote and guest nodes. The cluster node that holds a connection is its
+"host".
 
-A connection is a resource (`ocf:pacemaker:remote`), and what its agent would do is done here: `run` takes its actions in place of a
-program. Decided here: when a remote node is called again, when it counts as lost, what becomes of actions whose outcome nobody knows, and
-that each entry of the log for it gets there, and each result back, once. What follows from a loss is the scheduler's business: the node is
-fenced before anything of it starts elsewhere.
+A connection is a resource (`ocf:pacemaker:remote`) without an agent program: `run` executes its actions inside the
+manager. A "call" is one attempt to connect, and a "session" is an established connection to the remote daemon, `quorate
+remote`.
 
-A lost connection is called again for `RETURN_NS` before anybody is told: when `quorate remote` is started again, or a switch is, nothing
-moves. Meanwhile nothing else starts what runs there, because by the status the connection is up.
+This module decides when to reconnect, when a remote node counts as lost, and what result an action gets whose outcome
+is unknown. It also ensures that each entry of the replicated log reaches the remote node once, and each result comes
+back once. The scheduler handles the consequences of a loss: the node is fenced before any of its resources starts
+elsewhere.
+
+A lost connection is retried for `RECONNECT_GRACE_NS` before the loss is reported, so nothing moves when `quorate
+remote` or a network switch restarts. In the meantime its resources are not started elsewhere, because the status still
+shows the connection as up.
 """
 
 from __future__ import annotations
@@ -33,49 +39,62 @@ from quorate.model.values import whole
 from quorate.model.words import in_words
 
 TIMER = "remotes-"
-AGAIN_TIMER = f"{TIMER}again"  # with a space no node's name
+AGAIN_TIMER = f"{TIMER}again"  # Used with a trailing space, so that it cannot collide with a node's timer.
 RETURN_NS = 10 * SECOND
-RETRY_NS = SECOND  # between two calls
-AGAIN_NS = 200 * MILLISECOND
-RESULTS_MAX = 1_000  # of one remote node on their way into the log: more than it has services, and it tells them again in the next session
-MARGIN_MS = 500  # an action answers so long before its timeout
+RETRY_NS = SECOND  # The interval between two connection attempts.
+AGAIN_NS = 200 * MILLISECOND  # The delay before entries that the log had no room for are submitted again.
+# The limit on one remote node's results that are not yet in the log. It exceeds the number of its services, and the
+# node sends them again in the next session.
+RESULTS_MAX = 1_000
+MARGIN_MS = 500  # An action returns its result this long before its timeout.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3
-_WISH = "remote:"  # how the request begins by which a remote node asks to be emptied
+_WISH = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
 Out = Union[fx.Effect, ev.AgentExited]
 
 
 class Phase(enum.Enum):
-    CALLED = "called"  # for an action that waits for it
+    """The state of a connection."""
+
+    CALLED = "called"  # Connecting, for an action that is waiting.
     UP = "up"
-    LOST = "lost"  # it was up, and is called again
-    GONE = "gone"  # given up: the cluster is to stop the resource
+    LOST = "lost"  # It was up, and is being reconnected.
+    GONE = "gone"  # Given up: the cluster must stop the resource.
 
 
 class Remote(msgspec.Struct, kw_only=True):
-    """One connection. `call`: number of the last one that was made; what earlier ones say does not count. `until`: ns at which it is
-    given up. `runs`: actions of the resource that wait. `open`: entries for the node without a result in the log, by transition key."""
+    """The state of the connection to one remote node."""
 
     name: str
-    request: entries.ActionRequest
+    request: entries.ActionRequest  # The action that started the connection, with its parameters.
     phase: Phase
-    until: int
-    how: remote.How
-    call: int = 0
-    is_calling: bool = False
-    cause: str = "it was not called yet"
-    here: remote.Here | None = None
-    wished_at: int = -SECOND  # ns: when it has asked to be emptied
-    is_moving: bool = False  # the cluster has asked for it: the stop of the resource here follows
-    known_run: str = ""  # of `quorate remote`, in the last session
-    runs: dict[str, bool] = msgspec.field(default_factory=dict)  # whether it is a recurring monitor
+    until: int  # The deadline in ns at which connecting is given up.
+    how: remote.How  # Whether the session is a start, a migration or a resumption.
+    call: int = 0  # The number of the latest connection attempt. Events of earlier ones are ignored.
+    is_calling: bool = False  # A connection attempt is in flight.
+    cause: str = "it was not called yet"  # Why the last attempt failed.
+    here: remote.Here | None = None  # The remote node's greeting.
+    wished_at: int = -SECOND  # When the node last asked to be drained, in ns.
+    is_moving: bool = False  # The cluster is migrating the connection, so a stop follows on this node.
+    known_run: str = ""  # The run id of `quorate remote` in the last session.
+    # The pending actions of the connection resource, by key. The value says whether it is a recurring monitor.
+    runs: dict[str, bool] = msgspec.field(default_factory=dict)
+    # The entries for the remote node that have no result in the log yet, by transition key.
     open: dict[str, entries.ActionRequest | entries.ActionCancel] = msgspec.field(default_factory=dict)
+    # History cleanups to forward once the connection is back.
     unsent: list[entries.HistoryCleared] = msgspec.field(default_factory=list)
 
 
 class Hosts(ManagerPart):
-    """Serves the connections to remote nodes; `run` and `kill` take their actions. `epoch`: of the log. `new_call`: the number of another
-    operation on this node. `activities`: what this node may be running; at the start, what the former manager of this boot was."""
+    """The part of the manager that holds this node's connections to remote nodes. `run` and `kill` execute their
+    actions.
+
+    `epoch` returns the epoch (generation number) of the replicated log.
+
+    `new_call` returns the call id for the next operation on this node.
+
+    `activities` returns what this node may be running; at startup, what the previous manager of this boot was running.
+    """
 
     EVENTS = (
         ev.Started,
@@ -107,22 +126,25 @@ class Hosts(ManagerPart):
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
         self._logged: dict[
             entries.ActionResult, str
-        ] = {}  # on its way into the log -> the remote node that said it, "" for ours
-        self._refused: list[entries.Entry] = []  # what the log had no room for
-        self._calls = 0
-        self._number = 0
+        ] = {}  # Submitted results that are not applied yet -> the remote node that sent it, or "" for our own.
+        self._refused: list[entries.Entry] = []  # Entries that the log had no room for.
+        self._calls = 0  # The number of the latest connection attempt.
+        self._number = 0  # A counter for request ids and transition keys.
         self._incarnation = 0
-        self._wall = (0, 0)  # wall seconds and BOOTTIME when they were told
+        self._wall = (0, 0)  # The latest wall-clock reading in seconds, and the BOOTTIME at which it was taken.
 
     def running(self) -> tuple[str, ...]:
-        """Transition keys of what remote nodes were asked for through this node and has no result in the log."""
+        """Return the transition keys of actions that were sent to remote nodes through this node and have no result in
+        the log.
+        """
         return tuple(sorted(key for each in self._remotes.values() for key in each.open))
 
     def connected(self) -> tuple[str, ...]:
+        """Return the names of the remote nodes whose connection is up."""
         return tuple(name for name, each in self._remotes.items() if each.phase is Phase.UP)
 
     def serves(self, name: str) -> bool:
-        """Whether this node has a connection to it, or is making one."""
+        """Return whether this node has a connection to the remote node, or is making one."""
         return name in self._remotes
 
     def handle(self, event: ev.Routed, moment: Moment) -> list[Out]:
@@ -156,11 +178,11 @@ class Hosts(ManagerPart):
                     if found.phase is Phase.LOST and not found.is_calling:
                         self._call(found, now)
             case _:
-                pass  # what others are told
+                pass  # The event is meant for other parts of the manager.
         return self._take()
 
     def recall(self, activities: Sequence[entries.ActionRequest], now: int) -> list[Out]:
-        """What the former manager of this boot was running: its connections are made anew."""
+        """Reconnect the connections that the previous manager of this boot was running."""
         for request in activities:
             if is_connection(request) and request.node == self.node:
                 found = Remote(
@@ -175,7 +197,7 @@ class Hosts(ManagerPart):
         return self._take()
 
     def run(self, effect: fx.RunAgent, now: int) -> list[Out]:
-        """Carry out an operation of a connection, in place of an agent's program. Exactly one `AgentExited` follows."""
+        """Execute an operation of a connection resource, in place of an agent. Exactly one `AgentExited` follows."""
         found = self._remotes.get(effect.resource)
         match effect.operation:
             case "start" | "migrate_from":
@@ -196,13 +218,13 @@ class Hosts(ManagerPart):
                     found.is_moving = True
                     self._look(effect, found)
             case "reload" | "reload-agent":
-                self._exit(effect.key, 0)  # nothing that may change so has to do with the connection itself
+                self._exit(effect.key, 0)  # No reloadable parameter affects the connection itself.
             case _:
                 self._exit(effect.key, _UNIMPLEMENTED)
         return self._take()
 
     def kill(self, key: str) -> list[Out] | None:
-        """End a running operation of a connection as killed. Returns None if `key` belongs to none of them."""
+        """Report a running operation of a connection as killed. Return None if `key` belongs to no connection."""
         for found in self._remotes.values():
             if key in found.runs:
                 del found.runs[key]
@@ -226,7 +248,7 @@ class Hosts(ManagerPart):
         self._call(found, now)
 
     def _look(self, effect: fx.RunAgent, found: Remote | None) -> None:
-        """Answer a monitor of a connection. If the node is being called again, the answer waits for what comes of that."""
+        """Answer a monitor of a connection. While the node is being reconnected, the answer waits for the outcome."""
         if found is None:
             self._exit(effect.key, _NOT_RUNNING)
         elif found.phase is Phase.UP:
@@ -240,16 +262,14 @@ class Hosts(ManagerPart):
         self._out.append(ev.AgentExited(key=key, rc=rc, reason=reason, output=output, timed_out=timed_out))
 
     def _drop(self, found: Remote, rc: int = _ERROR) -> None:
-        """Forget a connection. The actions that wait for it end with `rc`."""
+        """Forget a connection. The actions that wait for it finish with `rc`."""
         del self._remotes[found.name]
         self._out.append(fx.CancelTimer(name=TIMER + found.name))
         for key in found.runs:
             self._exit(key, rc, found.cause if rc == _NOT_RUNNING else "the connection was stopped")
 
     def _call(self, found: Remote, now: int) -> None:
-        if (
-            not self._epoch()
-        ):  # a manager that has just begun: it must know the cluster's state before it serves anybody
+        if not self._epoch():  # A newly started manager must know the cluster's state before it serves a remote node.
             found.until = now + RETURN_NS
             self._wait(found, now)
             return
@@ -292,7 +312,9 @@ class Hosts(ManagerPart):
             self._call(found, now)
 
     def _give_up(self, found: Remote, now: int) -> None:
-        """An action of the resource has failed; or the node, which was connected, is lost."""
+        """Stop connecting. Either the pending action of the connection resource fails, or a node that was connected is
+        reported as lost.
+        """
         was_up, found.phase = found.phase is Phase.LOST, Phase.GONE
         found.call = 0
         self._out.append(fx.HangUp(node=found.name))
@@ -306,11 +328,14 @@ class Hosts(ManagerPart):
             del self._remotes[found.name]
             return
         self._report("error", "remote-lost", node=found.name, cause=found.cause)
-        if not is_watched:  # else its monitor has just told it
+        if not is_watched:  # Otherwise its recurring monitor has just reported the failure.
             self._log(self._of_connection(found, now, operation="asyncmon", rc=_ERROR, reason=cause))
 
     def _answer_open(self, found: Remote, now: int, cause: Said) -> None:
-        """Nobody else will say what became of these. While the session stands, the remote node does."""
+        """Log a failure for each open non-recurring action, because no other result will arrive.
+
+        Do nothing while the session is up: the remote node then reports the results itself.
+        """
         if found.phase is Phase.UP:
             return
         for request in list(found.open.values()):
@@ -331,7 +356,8 @@ class Hosts(ManagerPart):
             case remote.CallerRefused(why=why):
                 self._out.append(fx.HangUp(node=found.name))
                 found.is_calling, found.cause = False, why
-                if found.phase in (Phase.UP, Phase.LOST):  # another node has it: here it runs no more
+                # Another node holds the connection, so it no longer runs here.
+                if found.phase in (Phase.UP, Phase.LOST):
                     self._report("notice", "remote-moved", node=found.name)
                     self._drop(found, _NOT_RUNNING)
                     if not found.is_moving:
@@ -355,16 +381,17 @@ class Hosts(ManagerPart):
                     fx.Log(entry=entries.AttributeUpdate(request=request, node=found.name, name="shutdown", value=at))
                 )
             case _:
-                pass  # a sign of life, or for the driver
+                pass  # A keepalive, or a message for the I/O driver.
 
     def _ready(self, found: Remote, here: remote.Here, now: int) -> None:
-        """The session stands."""
+        """Mark the connection as up, finish the actions that waited for it, and send the pending entries."""
         former, found.known_run = found.known_run, here.run
         was_up, found.phase, found.is_calling = found.phase is Phase.LOST, Phase.UP, False
         self._out.append(fx.CancelTimer(name=TIMER + found.name))
         self._say(found, self._allowed)
         is_anew = former != here.run if was_up else found.how is remote.How.MOVE and here.is_new
-        told = "" if was_up or is_anew else here.boot_id  # by this the log knows of a new session
+        # A boot id in the output marks a new session in the log.
+        told = "" if was_up or is_anew else here.boot_id
         for key in found.runs:
             self._exit(key, 0, output=told)
         found.runs.clear()
@@ -376,8 +403,11 @@ class Hosts(ManagerPart):
         self._report("notice", "remote-connected", node=found.name, release=here.release)
 
     def _begun_anew(self, found: Remote, here: remote.Here, now: int) -> None:
-        """`quorate remote` was started again, perhaps with its machine, or this manager was. What was under way was ended with it; what
-        runs there is looked for."""
+        """Handle a restart of `quorate remote` (perhaps with its machine) or of this manager.
+
+        Actions that were in flight were lost with it, and are reported as failed. The node's resources are probed
+        again.
+        """
         for request in list(found.open.values()):
             if isinstance(request, entries.ActionRequest):
                 reason = say("reasons.daemon-anew", node=found.name)
@@ -386,6 +416,7 @@ class Hosts(ManagerPart):
         self._log(self._of_connection(found, now, operation="monitor", rc=0, output=here.boot_id))
 
     def _committed(self, entry: entries.Entry, now: int) -> None:
+        """Forward a committed log entry to the remote node that it is for, or log a result if it cannot be forwarded."""
         match entry:
             case entries.ActionRequest(agent_class="stonith") if entry.executor == self.node != entry.node:
                 self._log(self._without_device(entry, now))
@@ -396,12 +427,13 @@ class Hosts(ManagerPart):
                         found.open[entry.key] = self._add_recovery(entry)
                         self._say(found, remote.Committed(entry=found.open[entry.key]))
                 elif isinstance(entry, entries.ActionRequest) and entry.operation == "notify":
-                    self._log(self._result(entry, now, rc=0, status=COMPLETE, reason=""))  # it never fails
+                    # A notification never fails.
+                    self._log(self._result(entry, now, rc=0, status=COMPLETE, reason=""))
                 elif isinstance(entry, entries.ActionRequest) and found is not None:
                     self._log(self._unreached(entry, now, say("reasons.lost-link", node=self.node, other=entry.node)))
                 elif isinstance(
                     entry, entries.ActionRequest
-                ):  # it never got there: another node may have the connection
+                ):  # The action never reached the remote node; another node may hold the connection.
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
                     self._log(self._result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
             case entries.HistoryCleared(fences=False):
@@ -417,12 +449,15 @@ class Hosts(ManagerPart):
     def _add_recovery(
         self, entry: entries.ActionRequest | entries.ActionCancel
     ) -> entries.ActionRequest | entries.ActionCancel:
-        """A remote node has no configuration, so each recurring monitor brings along what would follow from its failure."""
+        """Add the predicted recovery from a failure to a recurring monitor, because a remote node has no configuration
+        to derive it from.
+        """
         if isinstance(entry, entries.ActionCancel) or not entry.interval_ms:
             return entry
         return msgspec.structs.replace(entry, meta=entry.meta | {RECOVERY_META: self._predict_recovery(entry)})
 
     def _applied(self, result: entries.ActionResult, *, mine: bool) -> None:
+        """Acknowledge a logged result to the remote node that sent it, and close its request."""
         said_by = self._logged.pop(result, "") if mine else ""
         found = self._remotes.get(result.node)
         if found is None:
@@ -434,7 +469,7 @@ class Hosts(ManagerPart):
         del found.open[result.key]
         if (
             result.operation not in entries.LEAVES_MONITORS
-        ):  # it has ended the resource's monitors that were asked for before
+        ):  # The operation has cancelled the resource's earlier recurring monitors.
             for key, request in list(found.open.items()):
                 if (
                     isinstance(request, entries.ActionRequest)
@@ -444,6 +479,7 @@ class Hosts(ManagerPart):
                     del found.open[key]
 
     def _entry_lost(self, event: ev.EntryLost, now: int) -> None:
+        """Resubmit a result or shutdown request that did not reach the log; after a delay if the log had no room."""
         entry = event.entry
         is_wish = (
             isinstance(entry, entries.AttributeUpdate)
@@ -463,6 +499,7 @@ class Hosts(ManagerPart):
         self._out.append(fx.Log(entry=result))
 
     def _situation(self, situation: ev.Situation) -> None:
+        """Send this partition's permissions to keep and to start resources to the remote nodes, if they have changed."""
         rights = situation.rights
         why = dict(rights.why)
         allowed = remote.Allowed(
@@ -491,7 +528,7 @@ class Hosts(ManagerPart):
         reason: Said = "",
         output: str = "",
     ) -> entries.ActionResult:
-        """What has become of the connection, though nobody asked."""
+        """Return a result that reports the state of the connection resource although no action asked for it."""
         self._number += 1
         key = f"0:{self._number}:{expected}:remote-{self.node}-{self._incarnation}"
         request = msgspec.structs.replace(found.request, key=key, operation=operation, interval_ms=0)
@@ -524,13 +561,20 @@ class Hosts(ManagerPart):
         )
 
     def _unreached(self, request: entries.ActionRequest, now: int, cause: Said) -> entries.ActionResult:
-        """Nobody knows what became of it. A probe has changed nothing: it says nothing of the service, and is asked for again."""
+        """Return the result for an action whose outcome is unknown.
+
+        A probe changes nothing, so its result says nothing about the service, and the probe is requested again.
+        """
         is_probe = request.operation == "monitor" and not request.interval_ms
         rc, status = (RC_REFUSED, ERROR) if is_probe else (_ERROR, NOT_CONNECTED)
         return self._result(request, now, rc=rc, status=status, reason=cause)
 
     def _without_device(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
-        """No fence device runs on a remote node, whatever the configuration says of the node: its passwords do not get there."""
+        """Return the result for an action of a fence device on a remote node.
+
+        Fence devices never run there, whatever the configuration says about the node, so that their passwords do not
+        reach it.
+        """
         rc = {"monitor": _NOT_RUNNING, "stop": 0}.get(request.operation, _ERROR)
         return self._result(
             request, now, rc=rc, status=COMPLETE, reason=say("reasons.remote-device") if rc == _ERROR else ""
@@ -549,7 +593,7 @@ class Hosts(ManagerPart):
 
 
 def port_of(text: str) -> int:
-    """The TCP port that a text names, or 0 if it names none."""
+    """Return the TCP port number in `text`, or 0 if it is not one."""
     number = whole(text) if text.isdecimal() else 0
     return number if number < 65536 else 0
 

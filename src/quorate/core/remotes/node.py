@@ -1,9 +1,12 @@
-"""The remote machine's side: an executor like that of every node, whose log is at the other end of a connection.
+"""The remote machine's end of a connection: the state machine of the `quorate remote` daemon.
 
-Decided here: which session counts, what a result's way into the log is, and what may begin while there is no session (nothing that brings
-a resource to life). Monitors go on without the cluster and over a move of the connection; what they find is told when there is a session.
-Nothing is stopped because the cluster is gone: as with Pacemaker Remote the services run on, and the cluster fences this machine before
-it starts them elsewhere.
+It runs the same action executor as a cluster node, but the replicated log is at the other end of the connection. The
+cluster node that holds the connection is the "host", and an accepted connection is a "session".
+
+This module decides which session is valid, how a result reaches the log, and what may begin without a session (nothing
+that activates a resource). Monitors keep running without the cluster and across a migration of the connection; their
+results are sent when there is a session. Nothing is stopped because the cluster is unreachable: as with Pacemaker
+Remote, the services keep running, and the cluster fences this machine before it starts them elsewhere.
 """
 
 from __future__ import annotations
@@ -22,43 +25,55 @@ from quorate.model.cib.recovery import read_recovery
 from quorate.model.messages import remote
 from quorate.model.untrusted import decode_msgpack
 
-STOP_MS = 60_000  # for stops that no graph asks for; there are none here
+STOP_MS = 60_000  # The timeout of stops that no transition graph requested; there are none here.
 NO_SESSION = remote.Allowed(token=0, keep=False, take_over=False, why="no cluster node is connected")
 
 
 class Say(msgspec.Struct, frozen=True):
-    """To the host of the session, or to the caller that wants to begin one; after `Refused` its connection ends."""
+    """The effect that sends a message to the session's host, or to a caller that wants a session. `CallerRefused` also
+    closes the connection.
+    """
 
     message: remote.FromRemote
 
 
 class LetRemoteStop(msgspec.Struct, frozen=True):
-    """The effect that lets this remote machine stop. It was asked to, and the cluster has let it go or is not connected."""
+    """The effect that lets the remote daemon stop. A stop was requested, and the cluster has released the node or is
+    not connected.
+    """
 
 
 Out = Union[fx.Effect, Say, LetRemoteStop]
 
 
 class _Facts(msgspec.Struct, frozen=True, array_like=True):
-    """The requests with which services run here, kept for the next run in this boot: no probe can tell their parameters."""
+    """The requests with which the local services were started.
+
+    They are saved for the daemon's next run in this boot, because no probe can determine their parameters.
+    """
 
     boot_id: str
     activities: tuple[entries.ActionRequest, ...]
 
 
 class RemoteNode:
-    """`greeting` for who connects; `begins` decides about its session; then `hears` gets what it says. All others are events of the
-    driver, for `handle`."""
+    """The state machine of a remote node.
+
+    The I/O driver sends `greeting` to each caller, passes its session request to `on_begin`, and passes later messages
+    to `on_message`. All other events go to `handle`.
+    """
 
     def __init__(self, name: str, boot_id: str, run: str, release: str = "") -> None:
         self.name = name
         self._here = remote.Here(version=remote.VERSION, node=name, boot_id=boot_id, run=run, release=release)
-        self.host = ""  # of the session; "": there is none
+        self.host = ""  # The session's host, or "" without a session.
         self.is_leaving = False
         self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
-        self._token = 0  # the highest of any session
-        self._owed: dict[str, entries.ActionResult] = {}  # by transition key: what no log is known to have
-        # Unacknowledged results with an event, by the form in which a host of an earlier release acknowledges them: without it.
+        self._token = 0  # The highest token (log epoch of the host) of any session.
+        # Results not known to be in the log, by transition key.
+        self._owed: dict[str, entries.ActionResult] = {}
+        # Unacknowledged results that carry an event, keyed by the same result without it. A host of an earlier release
+        # acknowledges them in that form.
         self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
         self._activity_seen = 0
 
@@ -84,7 +99,9 @@ class RemoteNode:
         return []
 
     def begins(self, begin: remote.Begin, now: int) -> list[Out]:
-        """The caller wants to be the host. A host of an older state of the cluster is not taken: another one has come after it."""
+        """Accept or refuse a caller as the host. A caller with an older cluster state is refused, because another host
+        has superseded it.
+        """
         if begin.token < self._token:
             why = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
             return [Say(remote.CallerRefused(why=f"{why} quorate-remote there"))]
@@ -99,7 +116,8 @@ class RemoteNode:
         self._token, self.host = begin.token, begin.host
         out: list[Out] = [Say(remote.Ready())]
         if begin.how is remote.How.START:
-            # its monitors end; with which parameters a service runs is known here alone, and the next probe tells it
+            # Cancel the monitors. Only this node knows the parameters with which a service runs, and the next probe
+            # reports them.
             self._owed = {key: result for key, result in self._owed.items() if not result.interval_ms}
             cleared = entries.HistoryCleared(
                 request="", node=self.name, resource=None, operation="monitor", failcounts=False
@@ -111,11 +129,12 @@ class RemoteNode:
         return out
 
     def lost(self, now: int) -> list[Out]:
-        """The session has ended, whyever."""
+        """Handle the end of the session, whatever its cause."""
         self.host = ""
         return self._allow(NO_SESSION, now)
 
     def hears(self, message: remote.ToRemote, now: int) -> list[Out]:
+        """Handle a message from the session's host."""
         match message:
             case remote.Committed(entry=entry):
                 return self._carried(self._executor.handle(_committed(self._own(entry)), Moment(now)))
@@ -132,15 +151,17 @@ class RemoteNode:
                 self.host = ""
                 return [*self._allow(NO_SESSION, now), *([LetRemoteStop()] if self.is_leaving else [])]
             case _:
-                return []  # of the driver, or a sign of life
+                return []  # A message for the I/O driver, or a keepalive.
 
     def leave(self) -> list[Out]:
-        """`quorate remote` was told to stop. Where no cluster is connected nobody could move the services: they run on."""
+        """Handle a request to stop `quorate remote`. If the cluster is not connected, it cannot move the services, so
+        they keep running.
+        """
         self.is_leaving = True
         return [Say(remote.Leaving())] if self.host else [LetRemoteStop()]
 
     def _own(self, entry: remote.Given) -> remote.Given:
-        """The log names the host as who executes it."""
+        """Return the entry with this node as its executor. The log names the host instead."""
         if isinstance(entry, entries.HistoryCleared):
             return entry
         return msgspec.structs.replace(entry, executor=self.name)
@@ -171,7 +192,9 @@ class RemoteNode:
         return self._carried(self._executor.handle(situation, Moment(now)))
 
     def _carried(self, effects: Sequence[fx.Effect]) -> list[Out]:
-        """What is for the log goes to the host."""
+        """Turn the executor's log entries into messages to the host, pass other effects on, and save the activities if
+        they changed.
+        """
         out: list[Out] = []
         for effect in effects:
             if not isinstance(effect, fx.Log):
@@ -179,7 +202,7 @@ class RemoteNode:
                 continue
             result = effect.entry
             assert isinstance(result, entries.ActionResult)
-            self._owed.pop(result.key, None)  # a monitor that tells something newer
+            self._owed.pop(result.key, None)  # A monitor's newer result replaces its older one.
             self._owed[result.key] = result
             if result.event:
                 self._with_event[_without_event(result)] = result

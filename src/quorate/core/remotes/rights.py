@@ -1,17 +1,23 @@
-"""What a remote or guest node may ask of the cluster (docs/remote.md): its own attributes and results, and what agents ask there.
+"""Authorizes the requests of remote and guest nodes (docs/remote.md).
 
-Decided here, on the member that has the connection, by the node whose key has opened it. Users that the remote node names count only within
-that: its root can name anybody. A change is tried on a copy before it is logged, and counts as a whole or not at all. With the meta
-attribute `remote-trusted` of the connection the machine may ask for all that is `OPEN`, and its root is as good as root of a member.
+Such a node may change its own attributes, report its own results, and make the requests that resource agents need
+there.
 
-Agents also write for other nodes: galera chooses who begins, pgsql says whose data is old. So the attributes of a service that runs on
-the remote node are open to it on all nodes. Their names begin with the service's, as resource-agents names them.
+The member that holds the connection decides, based on the node whose key opened it. User names that the remote node
+supplies only count within those limits, because its root can claim to be any user. A change is tried on a copy of the
+CIB before it is logged, and is accepted or refused as a whole. If the connection has the meta attribute
+`remote-trusted`, the machine may make every request in `OPEN`, and its root is equal to root on a member.
 
-What it may ask for has no side effect on other nodes (`confined`): its request ids are apart from all others, and neither its delays nor
-`--private` hold for their attributes.
+Agents also write attributes of other nodes: galera chooses the bootstrap node, and pgsql marks nodes with stale data.
+So a remote node may write the attributes of a service that it runs on all nodes. Their names begin with the service's
+name, as is the convention in resource-agents.
 
-What it says of itself is believed only so far that it cannot become another kind of node, and that it is not given what it never needs: the
-parameters of fence devices, and secrets of services that the cluster has never looked for there.
+A permitted request has no side effects on other nodes (`confine_request`): its request ids have their own namespace,
+and neither its delays nor `--private` apply to their attributes.
+
+A remote node's statements about itself are trusted only within limits. It cannot turn itself into another kind of node,
+and it never receives what it does not need: the parameters of fence devices, and the secrets of services that the
+cluster has never probed there.
 """
 
 from __future__ import annotations
@@ -39,24 +45,28 @@ from quorate.model.update import WORD
 from quorate.model.values import boolean
 
 TRUSTED = "remote-trusted"
-BYTES_MAX = 64 * 1024  # of a change, and of a result
-TRANSIENT_BYTES_MAX = 256 * 1024  # of the attributes of one node: they are in the memory of all members
-_PAIR_BYTES = 100  # of an attribute, beside what is said in it
-PERMANENT_BYTES_MAX = 1024 * 1024  # of the sections that hold the others
-SERVICE_NAMES_MAX = 20  # in one change: each is searched for; agents write one
+BYTES_MAX = 64 * 1024  # The size limit of a change and of a result.
+TRANSIENT_BYTES_MAX = 256 * 1024  # For one node's transient attributes, which all members keep in memory.
+_PAIR_BYTES = 100  # The overhead of an attribute, in addition to its text.
+PERMANENT_BYTES_MAX = 1024 * 1024  # For the CIB sections that hold permanent attributes.
+SERVICE_NAMES_MAX = 20  # Service attributes per change. Each costs a search, and agents write only one.
 NUMBER_MAX = (
     1 << 37
-)  # in a result: times in seconds that every clock can show, and more milliseconds than any action takes
-NAME_CHARACTERS_MAX = 512  # of an attribute's name or pattern
-DELAYED_MAX = 50  # attributes of one remote node that wait at once; further ones are not delayed, so that members keep their places
+    # For numbers in a result: a time in seconds that every clock can show, and more milliseconds than any action takes.
+)
+NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
+# The limit on one remote node's delayed attribute updates. Further ones are not delayed, so that room remains for those
+# of members.
+DELAYED_MAX = 50
 _REPORTED = (
     left_running.ATTRIBUTE,
     optional_parts.ATTRIBUTE,
     WORD,
-)  # the private attributes that quorate itself sets on a remote node
-# How the only names with "#" begin that a remote node may set. The others are the cluster's.
+)  # The private attributes that quorate itself sets on a remote node.
+# The only prefixes with "#" that a remote node may set. All other such names belong to the cluster.
 _OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
-# How the names begin that the cluster itself reads. They belong to no service, even if one is called `fail` or `site`.
+# Prefixes of the attribute names that the cluster itself reads. They belong to no service, even if one is called `fail`
+# or `site`.
 _CLUSTER_NAMES = (
     "#",
     "fail-count-",
@@ -66,10 +76,12 @@ _CLUSTER_NAMES = (
     "site-name",
     "quorate-",
 )
-# How the ids of the cluster's own sets begin, and those of moves and bans. An id is unique, so whoever takes one blocks that change.
+# Id prefixes of the cluster's own sets and of move and ban constraints. Ids are unique, so taking one would block that
+# change.
 _CLUSTER_IDS = ("quorate-", "cli-ban-", "cli-prefer-")
 KINDS = ("create", "modify", "delete")
-_PLAIN = frozenset(  # what a change consists of that sets attributes: no rules, and no references to what others have written
+# The elements allowed in a change: no rules, and no references to what others have written.
+_PLAIN = frozenset(
     (
         "cib",
         "configuration",
@@ -91,8 +103,9 @@ READS = (
     protocol.WaitIdle,
 )
 WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
-OPEN = (*READS, *WRITES, protocol.Metadata)  # of the last, a member would run the agent
-_FOR_MEMBERS = tuple(  # parameters of what no remote node ever runs: passwords of power switches and of mail servers
+OPEN = (*READS, *WRITES, protocol.Metadata)  # For `Metadata`, a member would run the agent.
+# Parameters of things that no remote node runs: passwords of fence devices and mail servers.
+_FOR_MEMBERS = tuple(
     acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
     for path in (
         "resources//primitive[@class='stonith']",
@@ -105,8 +118,9 @@ _SEEN = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_FOR_MEMBERS)
 
 
 def is_trusted(cib: Cib, node: str) -> bool:
-    """Whether a remote or guest node is configured as trusted: by the resource that connects it, its template, or the defaults of all
-    resources."""
+    """Return whether a remote or guest node is configured as trusted, by its connection resource, that resource's
+    template or `rsc_defaults`.
+    """
     resource = _connecting(cib, node)
     if resource is None:
         return False
@@ -119,7 +133,7 @@ def is_trusted(cib: Cib, node: str) -> bool:
 
 
 def _connecting(cib: Cib, node: str) -> Element | None:
-    """The primitive whose connection it is, or the primitive or bundle that provides the guest."""
+    """Return the connection primitive of a remote node, or the primitive or bundle that provides a guest node."""
     resources = cib.section("resources")
     for primitive in resources.iter("primitive") if resources is not None else ():
         holders = [each for each in (primitive, cib.find_id(primitive.get("template", ""))) if each is not None]
@@ -132,14 +146,16 @@ def _connecting(cib: Cib, node: str) -> Element | None:
 
 
 def objection(cib: Cib, node: str, request: protocol.Request, waiting: Callable[[str], int] = lambda node: 0) -> Said:
-    """Why a remote node that is not trusted does not get what was asked for there; "" when it may. `waiting`: how much of a node's
-    attributes is not in the CIB yet."""
+    """Return why the request of an untrusted remote node is refused, or "" if it is allowed.
+
+    `waiting` returns the size of a node's attribute updates that are not in the CIB yet.
+    """
     if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own(cib, node, request)):
         if not isinstance(request, protocol.AttributeSet):
             return ""
         most = (
             TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2
-        )  # another remote node keeps room of its own
+        )  # Half for another node's attributes, so that it keeps room of its own.
         return "" if _has_room(cib, request, waiting, most) else say("refusals.remote-full", most=most // 1024)
     resource = _connecting(cib, node)
     connection = node if resource is None else resource.get("id", node)
@@ -147,8 +163,12 @@ def objection(cib: Cib, node: str, request: protocol.Request, waiting: Callable[
 
 
 def confined(node: str, request: protocol.Request, *, delayed_count: int, has_own_privacy: bool) -> protocol.Request:
-    """Return a request of an untrusted remote node without what would affect other nodes. `delayed_count`: its attributes that wait
-    already. `has_own_privacy`: all members know the rule `MEMBERS_PRIVACY`."""
+    """Return the request of an untrusted remote node, stripped of anything that would affect other nodes.
+
+    `delayed_count` is the number of its attribute updates that are already delayed.
+
+    `has_own_privacy` says that all members support the rule `MEMBERS_PRIVACY`.
+    """
     if isinstance(request, protocol.AttributeSet):
         is_own = request.node == node
         request = msgspec.structs.replace(
@@ -160,7 +180,7 @@ def confined(node: str, request: protocol.Request, *, delayed_count: int, has_ow
         )
     if (
         isinstance(request, (*WRITES, protocol.Fate)) and request.request
-    ):  # the log takes a known id for a repetition, and skips the entry
+    ):  # The log treats a known request id as a duplicate and skips the entry.
         request = msgspec.structs.replace(request, request=f"from:{node}:{request.request}")
     return request
 
@@ -175,6 +195,7 @@ def _is_own(
     node: str,
     request: protocol.CibChange | protocol.AttributeSet | protocol.ClearHistory | protocol.ResourceFail,
 ) -> bool:
+    """Return whether a write request only affects the node itself or the attributes of its services."""
     match request:
         case protocol.CibChange():
             return _changes_own(cib, node, request)
@@ -204,13 +225,15 @@ def _matches_reserved(cib: Cib, request: protocol.AttributeSet) -> bool:
     try:
         expression = compiled(request.name)
     except PatternError:
-        return False  # the caller is told what is wrong with it
+        return False  # The client gets the pattern error later.
     return any(_is_reserved(name := pair.get("name", "")) and expression.search(name) for pair in state.iter("nvpair"))
 
 
 def _of_services(cib: Cib, node: str, attributes: Collection[str]) -> list[str]:
-    """Those of the attributes that are of a service that runs there. `web-db-status` is of `web-db` where there is such a resource, not of
-    `web`."""
+    """Return those attributes that belong to a service that runs on the node.
+
+    The longest match wins: `web-db-status` belongs to `web-db` if there is such a resource, not to `web`.
+    """
     resources = cib.section("resources")
     known = {each.get("id", "") for each in resources.iter("primitive")} if resources is not None else set()
     longest = max(map(len, known), default=0)
@@ -221,8 +244,11 @@ def _of_services(cib: Cib, node: str, attributes: Collection[str]) -> list[str]:
 
 
 def _served(cib: Cib, node: str) -> Iterator[str]:
-    """What runs there, what the cluster is just starting, promoting or stopping there, and what its bundle is for. Not what is only looked
-    for: all services are."""
+    """Yield the resources that are active on the node, are being started, promoted or stopped there, or belong to its
+    bundle.
+
+    A pending probe does not count, because all services are probed.
+    """
     yield from active_on(cib, node)
     state = status.find_node_state(cib, node)
     for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
@@ -235,7 +261,7 @@ def _served(cib: Cib, node: str) -> Iterator[str]:
 
 
 def _owners(known: Collection[str], attribute: str) -> list[str]:
-    """The resources with whose name that of the attribute begins."""
+    """Return the resources whose name is a prefix of the attribute's name."""
     if attribute.startswith(_CLUSTER_NAMES):
         return []
     name = attribute.removeprefix("master-").partition(":")[0] + "-" if attribute.startswith("master-") else attribute
@@ -243,21 +269,26 @@ def _owners(known: Collection[str], attribute: str) -> list[str]:
 
 
 def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str], int], most: int) -> bool:
-    """Whoever deletes or shortens something always has."""
+    """Return whether the node's transient attributes stay within `limit` bytes. Deleting or shortening an attribute is
+    always possible.
+    """
     state = status.find_node_state(cib, request.node or "")
     pairs = state.iter("nvpair") if state is not None else ()
     held = sum(_PAIR_BYTES + sum(map(len, pair.attrib.values())) for pair in pairs if pair.get("name") != request.name)
-    named = len(request.set_id or "") + 2 * len(request.name)  # both are in its id
+    named = len(request.set_id or "") + 2 * len(request.name)  # Both also appear in the attribute's id.
     return request.value is None or held + waiting(request.node or "") + named + len(request.value) <= most
 
 
 def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
+    """Return whether a CIB change only affects the node's own entry and its services' attributes, and stays within the
+    limits.
+    """
     if request.kind not in KINDS or request.xpath is not None or request.forced or len(request.xml or b"") > BYTES_MAX:
         return False
     try:
         brought = list(parse_fragment(request.xml or b"").iter(etree.Element))
     except CibError:
-        return True  # who applies it says what is wrong with it
+        return True  # The parse error is reported when the change is applied.
     if any(each.tag not in _PLAIN or "id-ref" in each.attrib or _is_reserved(each.get("name", "")) for each in brought):
         return False
     if any(each.tag != "node" and each.get("id", "").startswith(_CLUSTER_IDS) for each in brought):
@@ -268,7 +299,7 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
         return False
     for name in services:
         places.append(f"nodes/node/instance_attributes/nvpair[@name={quoted(name)}]")
-        if name.endswith("_REPL_INFO"):  # mysql and redis keep it among the cluster's options
+        if name.endswith("_REPL_INFO"):  # mysql and redis keep this one among the cluster options.
             places.append(f"crm_config/cluster_property_set/nvpair[@name={quoted(name)}]")
     rules = tuple(acl.AclRule(kind=acl.Access.WRITE, xpath=f"/cib/configuration/{place}") for place in places)
     operation = Operation(
@@ -323,13 +354,16 @@ def _letters(text: str) -> str:
 
 
 def _stays_what_it_is(before: Cib, after: Cib, node: str) -> bool:
-    """One that called itself a member would be given fence devices to run, with their passwords."""
+    """Return whether the node's entries are unchanged or declare a plain remote node.
+
+    A node that declared itself a member would be given fence devices to run, with their passwords.
+    """
     known = [{"id": node, "uname": node, "type": "remote"}, *_entries(before, node)]
     return all(each in known for each in _entries(after, node))
 
 
 def _entries(cib: Cib, node: str) -> list[dict[str, str]]:
-    """A node's own entries in the list of nodes."""
+    """Return the XML attributes of the node's entries in the `nodes` section."""
     found = cib.configuration.iterfind("nodes/node")
     return [dict(attributes_of(each)) for each in found if each.get("uname") == node]
 
@@ -340,11 +374,17 @@ def _size(cib: Cib) -> int:
 
 
 def counts(cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, result: entries.ActionResult) -> bool:
-    """Whether a remote node may say so: not of an action that another node was asked for, or a service could be taken for stopped that runs
-    there; and only of what the cluster has looked for on this node, since it stops a stray service with its parameters and secrets.
-    `pending`: actions without a result, by transition key."""
+    """Return whether a remote node may report this result.
+
+    It may not answer an action that was assigned to another node, or a service that runs there could be taken for
+    stopped. It may only report on resources that the cluster has probed on this node, because the cluster sends a stray
+    service's parameters and secrets in order to stop it.
+
+    `pending` holds the actions without a result, by transition key.
+    """
     if result.agent_class == "stonith" or is_connection(result) or not _is_sound(result):
-        return False  # the result of a connection would say that another remote node has come or gone
+        # The result of a connection resource would claim that another remote node has joined or left.
+        return False
     if (request := pending.get(result.key)) is not None:
         return (request.node, request.resource) == (node, result.resource)
     return _has_history(cib, node, result.resource)
@@ -353,12 +393,14 @@ def counts(cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, re
 def _has_history(cib: Cib, node: str, resource: str) -> bool:
     state = status.find_node_state(cib, node)
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
-    name = resource.partition(":")[0]  # instances of a clone may have changed their numbers
+    name = resource.partition(":")[0]  # Clone instances may have been renumbered.
     return any(each.get("id", "").partition(":")[0] == name for each in histories)
 
 
 def _is_sound(result: entries.ActionResult) -> bool:
-    """Whether the texts and numbers of a result are within bounds. It is stored on all members, which also calculate with it."""
+    """Return whether the strings and numbers of a result are within bounds. All members store the result and calculate
+    with it.
+    """
     parts = (result, result.event) if result.event else (result,)
     values = [getattr(part, name) for part in parts for name in part.__struct_fields__]
     numbers = (value for value in values if isinstance(value, int))
@@ -369,7 +411,9 @@ def _is_sound(result: entries.ActionResult) -> bool:
 
 @contextmanager
 def shown(cib: Cib) -> Iterator[Cib]:
-    """The document as a remote node sees it. Meanwhile the rest is missing in `cib`, as with `acl.shown`."""
+    """Yield the CIB as a remote node may see it. Inside the context, the hidden parts are missing from `cib` too, as
+    with `acl.shown`.
+    """
     with reduced(cib.root, acl.Permissions(cib, _SEEN)) as top:
         assert top is not None
         yield Cib(top)

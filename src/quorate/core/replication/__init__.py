@@ -1,1 +1,3 @@
-"""One log over agreed views: the same state on every member, and when an entry counts as committed."""
+"""The replicated log, built on the engine's agreed views (memberships). It keeps the same state on every member, and
+decides when an entry is committed.
+"""

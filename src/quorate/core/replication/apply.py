@@ -1,8 +1,12 @@
-"""How one entry changes the replicated state. Deterministic: the same state and entry give the same state everywhere.
+"""Applies one entry of the replicated log to the replicated state.
 
-Decided here: the outcome of each entry, including refusals. Not decided here: when an entry is committed (`machine`),
-what is done because of it (controller, executor, fencing). Nothing here may raise for bad content of an entry: a
-refusal is an outcome like any other, because every member must come to it.
+This is deterministic: the same state and entry give the same result on every member. This module decides the outcome of
+each entry, including refusals. It does not decide when an entry is committed (`entry_log`), or what is done because of
+it (controller, executor, fencing).
+
+Nothing here may raise an exception for bad content in an entry. A refusal is an outcome like any other, because every
+member must reach the same one. The outcome of a client's request is kept as its "fate", so a repeated request gets the
+same answer.
 """
 
 from __future__ import annotations
@@ -54,33 +58,36 @@ ORIGIN = "quorate"
 
 
 class Applied(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of applying one entry. `rc` is a Pacemaker exit code. `config`: the configuration changed, so the entry belongs in the
-    journal. `void`: the entry had no place here and its submitter must derive it anew. `fault`: an error of ours that it met, for the log.
-    `changed` is False for what stood there already."""
+    """The outcome of applying one entry."""
 
-    rc: int = OK
+    rc: int = OK  # a Pacemaker exit code
     message: Said = ""
-    config: bool = False
-    void: bool = False
-    fault: str = ""
-    changed: bool = True
+    config: bool = False  # the configuration has changed, so the entry belongs in the journal
+    void: bool = False  # the entry does not fit the state; its submitter must derive it again
+    fault: str = ""  # an internal error that the entry triggered, for the system log
+    changed: bool = True  # False if the state already contained what the entry sets
 
 
 class Rules(msgspec.Struct, frozen=True, kw_only=True):
-    """What applying depends on beside the state: equal on all members of the view."""
+    """The inputs for applying an entry besides the state. They are equal on all members of the view."""
 
     feature_set: str
-    lineage_reached: bool
-    later: int = entries.RULES  # up to which of the log's later rules all members know them
+    lineage_reached: bool  # this view can commit configuration changes
+    # The newest version of the log's rules that all members know. Behaviour that a later release added is enabled only
+    # from its version on.
+    later: int = entries.RULES
 
 
 def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
-    """Change the state by one entry that took its place in the order. What nobody foresaw is a refusal as well: the same error
-    meets every member, and would end all their managers, again and again."""
+    """Apply an entry that has been delivered in the agreed order, and return the outcome.
+
+    An unexpected exception becomes a refusal too. The same error would occur on every member, and would crash all their
+    managers again and again.
+    """
     try:
         return _applied(state, entry, rules)
     except MemoryError:
-        raise  # of this member alone
+        raise  # this affects only this member, so it cannot be a common outcome
     except Exception as error:
         message = say("refusals.fault", kind=type(error).__name__, error=str(error))
         if request := getattr(entry, "request", ""):
@@ -103,7 +110,7 @@ def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appl
         case entries.HistoryCleared(fences=True):
             for key in [key for key, fence in state.fences.items() if not fence.is_open]:
                 if entry.node in (None, state.fences[key].request.target):
-                    del state.fences[key]  # what is open is owed, and stays
+                    del state.fences[key]  # open requests are still due, and are kept
             state.remember_fate(entry.request, OK, "")
             return Applied()
         case entries.HistoryCleared():
@@ -124,9 +131,9 @@ def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appl
         case entries.ArbiterGrant():
             for name in entry.unsettles if rules.later >= entries.PROMISES else ():
                 unsettle(state, name)
-            return Applied()  # volatile: each node's arbitration counts it by its own clock
+            return Applied()  # not stored: each node's arbitration times the grant by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
-            return Applied()  # each node keeps its own table of promises, and `entry_log` opens the lineage
+            return Applied()  # each node keeps its own table of promises; `entry_log` opens the lineage
         case entries.TakeoverWord():
             return _takeover_word(state, entry)
         case entries.ShutdownAsked():
@@ -144,6 +151,7 @@ def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appl
 
 
 def bump_status(state: ReplicatedState) -> None:
+    """Increment the CIB's `num_updates`, as every change of the status section does."""
     version = state.cib.version
     state.cib.version = CibVersion(version.admin_epoch, version.epoch, min(version.num_updates + 1, VERSION_MAX))
 
@@ -154,8 +162,12 @@ def _status(state: ReplicatedState, changed: bool) -> None:
 
 
 def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation:
-    """The CIB operation of an entry: the same when it is applied and when the journal is read again, where it is `accepted`: access lists
-    may look at the status, which is not kept, and another release may have judged it."""
+    """Return the CIB operation for a change entry. It is the same when the entry is applied and when the journal is
+    replayed.
+
+    A replay passes `accepted`, so that the change is not checked again: ACLs may depend on the status, which is not
+    stored, and another release may have made the original check.
+    """
     return Operation(
         kind=change.kind,
         section=change.section,
@@ -175,7 +187,7 @@ def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation
 
 def _change(state: ReplicatedState, entry: entries.Change, rules: Rules) -> Applied:
     known = state.fates.get(entry.request) if entry.request else None
-    if known is not None:  # the same request came twice: its first outcome stands
+    if known is not None:  # a repeated request keeps its first outcome
         return Applied(rc=known[0], message=known[1], changed=False)
     if not entry.is_of_status and not entry.forced and not rules.lineage_reached:
         return Applied(void=True, message=say("refusals.epoch-young"))
@@ -190,7 +202,7 @@ def _change(state: ReplicatedState, entry: entries.Change, rules: Rules) -> Appl
         if entry.forced and not rules.lineage_reached:
             state.forked = f"{entry.origin} by {entry.user or entry.client} at {_stamp(entry.at)}"
     state.remember_fate(entry.request, outcome.rc, outcome.said)
-    is_new = outcome.changed or running is not None  # what was brought back may be more than the document held
+    is_new = outcome.changed or running is not None  # restoring the histories may have added to the document
     return Applied(
         rc=outcome.rc, message=outcome.said, config=outcome.rc == OK and outcome.config_changed, changed=is_new
     )
@@ -201,9 +213,9 @@ _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct",
 
 
 def _stamp(wall: int) -> str:
-    """Wall seconds as ctime() in UTC (every replica must write the same text, wherever it stands)."""
+    """Format wall-clock seconds like ctime(), in UTC. Every replica must write the same text, whatever its time zone."""
     days, seconds = divmod(wall, 86_400)
-    # civil from days, H. Hinnant's algorithm
+    # H. Hinnant's algorithm `civil_from_days`
     shifted = days + 719_468
     era, doe = divmod(shifted, 146_097)
     yoe = (doe - doe // 1_460 + doe // 36_524 - doe // 146_096) // 365
@@ -217,15 +229,17 @@ def _stamp(wall: int) -> str:
 
 
 def next_value(current: str | None, name: str, value: str) -> str:
-    """What an attribute becomes when it is set to `value`, which may say how much is added: `++`, `+=N`, `name++`, `name+=N`."""
-    is_short = value.startswith(("++", "+="))  # the attribute daemon's own form
+    """Return the new value of an attribute that is set to `value`, which may be an increment: `++`, `+=N`, `name++` or
+    `name+=N`.
+    """
+    is_short = value.startswith(("++", "+="))  # the form that Pacemaker's attribute daemon uses
     return expand_score(current, name, name + value if is_short else value)
 
 
 def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Rules) -> Applied:
     cib = state.cib
     known = state.fates.get(entry.request) if entry.request else None
-    if known is not None:  # the same request came twice: a step counts once
+    if known is not None:  # a repeated request must not increment twice
         return Applied(rc=known[0], message=known[1], changed=False)
     value = entry.value
     if value is not None and not entry.pattern:
@@ -246,6 +260,7 @@ def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Ru
 
 
 def _action(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> Applied:
+    """Record a requested resource action as pending."""
     if not is_present(state.presence(entry.executor)):
         return Applied(void=True, message=say("refusals.no-member", node=entry.executor))
     _close_monitors(state, entry, rules)
@@ -267,14 +282,20 @@ def _action(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) 
 def _marks_of(
     state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: Rules
 ) -> unseen.Marks:
+    """Return the marks for the history of a resource that was never seen running on the node (`unseen`), if all members
+    know them.
+    """
     if rules.later < entries.UNSEEN_FAILURES:
         return {}
     return unseen.marks_of(state.cib, entry, counts=rules.later >= entries.COUNTED_QUESTIONS)
 
 
 def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> None:
-    """Close the monitors that a request ends, as the executor does: a change of the resource's state ends its monitors, and a new one takes
-    the place of the same. One that had not been heard of yet never will be."""
+    """Remove the pending recurring monitors that a request ends, as the executor does.
+
+    An action that changes the resource's state ends all its monitors, and a new monitor replaces the one with the same
+    interval. An ended monitor that has not reported a result yet never will.
+    """
     if entry.interval_ms:
         _close(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     elif entry.operation not in entries.LEAVES_MONITORS:
@@ -284,7 +305,10 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
 
 
 def _without_the_holding(state: ReplicatedState, entry: entries.HistoryCleared) -> list[entries.HistoryCleared]:
-    """What runs on a node that has left can be forgotten by nobody: no probe would find it again. Its fail counts can."""
+    """Split a history cleanup so that it keeps the history of nodes that have left with running services (`HOLDING`).
+
+    No probe could find those services again. The fail counts of such nodes may still be cleared.
+    """
     holding = {name for name, record in state.nodes.items() if record.presence is Presence.HOLDING}
     if not holding or not entry.history or entry.node not in (None, *holding):
         return [entry]
@@ -293,7 +317,7 @@ def _without_the_holding(state: ReplicatedState, entry: entries.HistoryCleared) 
 
 
 def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> None:
-    """Monitors whose history is forgotten are not run any more; for those whose failures are forgotten it goes on."""
+    """Remove the pending recurring monitors whose history is cleared. They continue if only failures are cleared."""
     if not entry.history or entry.failures_only:
         return
     for key, request in list(state.pending.items()):
@@ -308,6 +332,9 @@ def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> N
 
 
 def _close(state: ReplicatedState, node: str, resource: str, slot: tuple[str, int] | None = None) -> None:
+    """Remove a resource's pending recurring monitors on a node: all of them, or the one with the (operation, interval)
+    in `slot`.
+    """
     for key, request in list(state.pending.items()):
         if request.interval_ms and (request.node, request.resource) == (node, resource):
             if slot in (None, (request.operation, request.interval_ms)):
@@ -315,6 +342,7 @@ def _close(state: ReplicatedState, node: str, resource: str, slot: tuple[str, in
 
 
 def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -> Applied:
+    """Record the result of a resource action in the status section."""
     request = state.pending.pop(entry.key, None)
     if (
         request is None
@@ -338,9 +366,9 @@ def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -
     if rules.later >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     note_result(state.cib, entry)
-    if (
-        changed and not is_known and not marks
-    ):  # the same result once more must not count twice, nor what ends with an answer
+    # A repeated result must not count twice. Nor does a failure with `marks` count: it ends as soon as the agent
+    # answers.
+    if changed and not is_known and not marks:
         status.count_failure(state.cib, entry)
     if meets(entry):
         meet(state, entry, follows=rules.later >= entries.UNSEEN_FAILURES)
@@ -351,7 +379,11 @@ def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -
 
 
 def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
-    """What was asked before the resource was let go to the node is answered by what was true before. It is asked again."""
+    """Cancel the pending probes of a resource on the target of its migration.
+
+    They were requested before the migration, so their result would describe the state before it. The probe is requested
+    again.
+    """
     probes = {
         key
         for key, request in state.pending.items()
@@ -364,7 +396,10 @@ def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
 
 
 def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) -> None:
-    """Requests that their executor does not know were never committed there: void, to be derived anew."""
+    """Remove the pending actions of `executor` except those in `keep`.
+
+    An action that its executor does not know was never committed there. It is void, and has to be derived again.
+    """
     nodes = {executor}
     for request in sorted(state.pending.values(), key=lambda request: request.key):
         if request.executor == executor and request.key not in keep:
@@ -376,6 +411,7 @@ def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) ->
 
 
 def _fence(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
+    """Record a fencing request, unless it is a duplicate or its target has rebooted since."""
     if entry.id in state.fences:
         return Applied(void=True, message=say("refusals.same-request"))
     record = state.nodes.get(entry.target)
@@ -387,6 +423,9 @@ def _fence(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
 
 
 def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) -> Applied:
+    """Record a fencing result or a manual confirmation. If it confirms that the target's current boot is off, mark the
+    node as stopped.
+    """
     fence = state.fences.get(entry.id)
     if fence is None and not entry.by_hand:
         return Applied(void=True, message=say("refusals.no-request"))
@@ -394,9 +433,9 @@ def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) ->
         return Applied(message=say("refusals.settled"))
     presence = state.presence(entry.target)
     if entry.by_hand and entry.confirmed and is_present(presence) and presence is not Presence.GRACED:
-        # it came back while the word was on its way: what it runs is not free
+        # The node came back while the confirmation was in flight, so its services must not be taken over.
         return Applied(rc=UNSAFE, message=say("refusals.is-back", node=entry.target))
-    if fence is None:  # the operator's word without a request: kept in the history as one
+    if fence is None:  # a manual confirmation without a request gets one for the history
         cause = say("reasons.confirmed")
         request = entries.FenceRequest(
             id=entry.id,
@@ -422,7 +461,7 @@ def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) ->
         if record.boot_id not in ("", entry.boot_id):
             return Applied(message=say("refusals.booted-late", node=entry.target))
         settle(state, entry.target, Presence.LAPSED if entry.device == LAPSE else Presence.DOWN)
-        if entry.by_hand:  # what is owed for this node is settled by the operator's word
+        if entry.by_hand:  # a manual confirmation also completes the node's other open fencings
             for other in state.fences.values():
                 if other.is_open and other.request.target == entry.target and other.request.action != "on":
                     other.result = entry
@@ -430,13 +469,17 @@ def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) ->
 
 
 def settle(state: ReplicatedState, name: str, presence: Presence, later: int = entries.RULES) -> None:
-    """A node is certainly without its resources: forget its history and attributes, close what it was doing. `later`: as in `Rules`.
+    """Mark a node as known to run no resources: erase its history and attributes, and drop its pending actions.
 
-    A clean departure proves only what was emptied before it. What still may run there is remembered, with the node's attributes:
-    by them it may be in maintenance."""
+    A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
+    node becomes `HOLDING`. Its history is then kept, and so are its attributes, which may put it in maintenance.
+
+    `later` is as in `Rules`.
+    """
     record = state.record(name)
     record.leaving = False
-    served = {r.node for r in state.pending.values() if r.executor == name != r.node}  # remote nodes: they live on
+    # remote nodes, which live on
+    served = {r.node for r in state.pending.values() if r.executor == name != r.node}
     for request in [r for r in state.pending.values() if name in (r.executor, r.node)]:
         state.pending.pop(request.key)
     for node in sorted(served):
@@ -446,7 +489,7 @@ def settle(state: ReplicatedState, name: str, presence: Presence, later: int = e
             forget_first_probes(state.cib, name)
         unseen.forget_served_elsewhere(state.cib, name)
         if later >= entries.UNSEEN_FAILURES:
-            mark_holding(state.cib, name, record.boot_id)  # if it holds nothing, that is taken back below
+            mark_holding(state.cib, name, record.boot_id)  # this is undone below if the node holds no services
     if presence is Presence.LEFT and held(state.cib, name):
         forget_node(state.owed, name)
         record.presence = Presence.HOLDING
@@ -462,7 +505,9 @@ def settle(state: ReplicatedState, name: str, presence: Presence, later: int = e
 
 
 def unsettle(state: ReplicatedState, name: str) -> None:
-    """Take an absent node for lost again: it may have booted, got an arbiter's grant and started services since it was settled."""
+    """Treat an absent node as lost again. Since it was marked as stopped, it may have booted, got an arbiter's grant
+    and started services.
+    """
     record = state.nodes.get(name)
     if record is not None and writes_no_more(record.presence):
         record.presence, record.word = Presence.LOST, ""
@@ -472,6 +517,7 @@ def unsettle(state: ReplicatedState, name: str) -> None:
 
 
 def _manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> Applied:
+    """Mark a node as lost whose manager has not come back within its grace period."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence is not Presence.GRACED or record.incarnation != entry.incarnation:
         return Applied(void=True, message=say("refusals.no-grace", node=entry.node))
@@ -483,6 +529,7 @@ def _manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> App
 
 
 def _peer_lapsed(state: ReplicatedState, entry: entries.PeerLapsed) -> Applied:
+    """Mark a lost or never seen node as presumed off, without a fence device."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN) or record.boot_id != entry.boot_id:
         return Applied(void=True, message=say("refusals.not-absent", node=entry.node))
@@ -491,7 +538,7 @@ def _peer_lapsed(state: ReplicatedState, entry: entries.PeerLapsed) -> Applied:
 
 
 def _takeover_word(state: ReplicatedState, entry: entries.TakeoverWord) -> Applied:
-    """Record a person's word on the takeover from this boot of a lost node; the last word counts."""
+    """Record an operator's decision about the failover from this boot of a lost node. The latest decision counts."""
     record, node = state.nodes.get(entry.node), entry.node
     message: Said
     if record is None:
@@ -516,6 +563,7 @@ def _takeover_word(state: ReplicatedState, entry: entries.TakeoverWord) -> Appli
 
 
 def _shutdown_done(state: ReplicatedState, entry: entries.ShutdownDone) -> Applied:
+    """Record that the DC has let a node go."""
     record = state.nodes.get(entry.node)
     if record is None or not is_present(record.presence):
         return Applied(void=True, message=say("refusals.not-here", node=entry.node))
@@ -539,7 +587,10 @@ _NODE_STATES: dict[Presence, tuple[bool, str, str, str]] = {
 
 
 def write_node_state(state: ReplicatedState, name: str) -> None:
-    """The node_state element of one node, by its presence. Nodes that were never seen have none (start-up fencing)."""
+    """Write a node's `node_state` element according to its presence.
+
+    A node that was never seen has none, which triggers startup fencing.
+    """
     record = state.record(name)
     if not record.id and name in remote_names(state.cib):
         mark_away(state.cib, name, is_fenced=settled_by(record.presence) is not None)

@@ -1,5 +1,8 @@
-"""How far the entries of a view are: applied here, received and on disk at the other members, committed; and when this member acknowledges
-how far it is.
+"""Tracks the progress of the log entries in one view (agreed membership), and decides when this member sends an
+acknowledgement.
+
+An entry is applied on this node, then acknowledged by the members as received or as written to disk, and finally
+committed. `entry_log` has the rule for committing.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ import msgspec
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND
 
+# The entries that are committed only after they have been acknowledged.
 NEEDS_ACK = (
     entries.Change,
     entries.ActionRequest,
@@ -25,25 +29,24 @@ NEEDS_ACK = (
 
 
 class Slot(msgspec.Struct):
-    """An entry of this view that is applied and not yet committed. `index`: its number in the view."""
+    """An entry of this view that is applied but not committed yet."""
 
-    index: int
+    index: int  # its position in the view's log
     entry: entries.Entry
-    mine: bool = False
-    config: bool = False
-    forced: bool = False
+    mine: bool = False  # this node submitted it
+    config: bool = False  # it changed the configuration, so it must reach the disks
+    forced: bool = False  # the operator forced the change
 
 
 class Commits:
-    """Counts how far the entries of a view are applied, acknowledged and committed. `index` is the last entry that was applied, `committed`
-    the last that is committed. They count from 1 in each view."""
+    """Counts how far the entries of a view are applied, acknowledged and committed. Indexes start at 1 in each view."""
 
     def __init__(self) -> None:
-        self.index = 0
-        self.committed = 0
+        self.index = 0  # the last applied entry
+        self.committed = 0  # the last committed entry
         self._slots: dict[int, Slot] = {}
-        self.received: dict[str, int] = {}  # the last entry, by member, as that has said
-        self.durable: dict[str, int] = {}
+        self.received: dict[str, int] = {}  # by member: the last entry that it acknowledged as received
+        self.durable: dict[str, int] = {}  # by member: the last entry that it acknowledged as on disk
 
     def add(self, slot: Slot) -> None:
         self._slots[slot.index] = slot
@@ -54,11 +57,13 @@ class Commits:
 
     @property
     def next(self) -> Slot | None:
-        """What is to be committed before anything else."""
+        """The next entry to commit, or None if all are committed."""
         return self._slots.get(self.committed + 1)
 
     def having(self, slot: Slot, names: Collection[str]) -> tuple[str, ...]:
-        """Who of them has it: on disk, if it is the configuration's."""
+        """Return those of the named members that have acknowledged the entry: as on disk for a configuration change,
+        otherwise as received.
+        """
         counted = self.durable if slot.config else self.received
         return tuple(name for name in names if counted.get(name, 0) >= slot.index)
 
@@ -67,48 +72,52 @@ class Commits:
         del self._slots[slot.index]
 
     def all_have(self, names: Collection[str], index: int) -> bool:
-        """Whether all of them have said that they received that entry."""
+        """Return whether all the named members have acknowledged receiving the entry at `index`."""
         return all(self.received.get(name, 0) >= index for name in names)
 
     def awaits(self, request: str) -> bool:
-        """Whether something that was applied for this request waits for commitment."""
+        """Return whether an entry of this request is applied but not committed yet."""
         return any(getattr(slot.entry, "request", "") == request for slot in self._slots.values())
 
     @property
     def awaits_configuration(self) -> bool:
+        """Whether a configuration change is applied but not committed yet."""
         return any(slot.config for slot in self._slots.values())
 
 
-ACK_DELAY_NS = 20 * MILLISECOND  # what came is told after this, if the disk has not answered before
-ACK_RETRY_NS = 50 * MILLISECOND  # before one is said again that the engine lost
+ACK_DELAY_NS = 20 * MILLISECOND  # receipt is acknowledged after this time if the disk has not answered by then
+ACK_RETRY_NS = 50 * MILLISECOND  # the delay before an acknowledgement that the engine lost is sent again
 ACK_TIMER = "replication-ack"
 
 
 class Acknowledgements:
-    """One is under way at a time, and a change of the configuration is acknowledged once, when it is on disk (or late):
-    load makes acknowledgements fewer, not more."""
+    """Decides when this member sends an acknowledgement.
+
+    Only one is in flight at a time, and a configuration change is acknowledged once, when it is on disk (or when the
+    disk is late). So a higher load leads to fewer acknowledgements, not more.
+    """
 
     def __init__(self) -> None:
-        self._sent = (0, 0)  # received, durable
-        self._is_under_way = False
+        self._sent = (0, 0)  # the (received, durable) indexes of the last acknowledgement
+        self._is_under_way = False  # an acknowledgement is in flight
         self._is_wanted = False
-        self._hurries = False  # it need not wait for the disk
+        self._hurries = False  # the next one need not wait for the disk
 
     def want(self, *, hurries: bool) -> None:
-        """Somebody waits for this member's word."""
+        """Record that an entry needs this member's acknowledgement. With `is_urgent`, it does not wait for the disk."""
         self._is_wanted = True
         self._hurries = self._hurries or hurries
 
     def hurry(self) -> None:
-        """The disk is late: what has been received is told without it."""
+        """Let the next acknowledgement report what was received without waiting for the disk, which is late."""
         self._hurries = True
 
     def take(self, received: int, durable: int) -> bool:
-        """Whether one is due that says so much; it counts as under way then."""
+        """Return whether an acknowledgement with these indexes should be sent now. If so, it counts as in flight."""
         if self._is_under_way or not self._is_wanted or (received <= self._sent[0] and durable <= self._sent[1]):
             return False
         if durable <= self._sent[1] and not self._hurries:
-            return False  # the disk's answer, or the timer, brings us here again
+            return False  # the disk's answer or the timer leads to another call
         self._is_under_way = True
         self._hurries = False
         self._sent = (received, durable)
@@ -117,10 +126,11 @@ class Acknowledgements:
         return True
 
     def arrived(self) -> None:
+        """Record that this member's own acknowledgement has been delivered."""
         self._is_under_way = False
 
     def lost(self) -> None:
-        """The engine could not send it: all of it is to be said again."""
+        """Record that the engine could not send the acknowledgement, so that everything is acknowledged again."""
         self._sent = (0, 0)
         self._is_under_way = False
         self._is_wanted = self._hurries = True

@@ -1,8 +1,13 @@
-"""Takes the entries of the log from their arrival to their commit.
+"""Takes the entries of the replicated log from their delivery to their commit.
 
-Commit. A configuration entry: on disk at a majority of the electorate's votes, or at all members when every absent node
-is settled (or by force). Every other entry: received by a majority of votes, or by all synced members, whose rights
-decide what may be done with it. How far the entries are is in `commits`, what goes to the disk in `saving`.
+The rules for committing are:
+
+- A configuration change is committed when members with a majority of the votes have it on disk. It is also committed
+  when all synced members have it on disk, if it was forced or every absent node is known to be stopped or to have left.
+- Any other entry that needs acknowledgement (`NEEDS_ACK`) is committed when a majority of the votes, or all synced
+  members, have received it. The partition's permissions then decide what may be done with it.
+
+`commits` tracks the progress of the entries, and `saving` decides what is written to disk.
 """
 
 from __future__ import annotations
@@ -19,8 +24,9 @@ from .commits import NEEDS_ACK, Slot
 from .membership import applied
 from .replica import Phase, Replica
 
-BUFFER_ENTRIES_MAX = 20_000  # while waiting for a snapshot
-DIGEST_EVERY = 64  # configuration entries between comparisons of replicas
+BUFFER_ENTRIES_MAX = 20_000  # the most entries that are buffered while waiting for a snapshot
+DIGEST_EVERY = 64  # the replicas are compared after this many configuration changes
+# The entries that can change a node's presence, or whether its services may fail over.
 _MOVES_NODES = (
     entries.FenceResult,
     entries.ManagerLapsed,
@@ -31,9 +37,12 @@ _MOVES_NODES = (
 
 
 class EntryLog(Replica):
-    """Applies the entries of a view in their order, says how far this member is, and commits."""
+    """Applies the entries of a view (agreed membership) in order, acknowledges them, and commits them."""
 
     def _entry(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
+        """Apply a delivered entry, or buffer it while this node waits for the snapshot. `mine` says that this node
+        submitted it.
+        """
         if self._plan is None:
             if mine:
                 self._out.append(ev.EntryLost(entry=entry, cause="before the view's starting state"))
@@ -46,6 +55,9 @@ class EntryLog(Replica):
         self._apply(sender, entry, mine=mine)
 
     def _apply(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
+        """Apply an entry to the state, journal it if it changes the configuration, and acknowledge and commit what is
+        possible.
+        """
         assert self._plan is not None
         self._commits.index += 1
         index = self.index
@@ -91,8 +103,11 @@ class EntryLog(Replica):
         self._advance()
 
     def _follow_settings(self, index: int) -> None:
-        """Who votes may be others from here on. `wait_for_all` is about the start of a node: a cluster that had quorum, with nobody away
-        whose state is unknown, has it by its new settings too."""
+        """Note a change of the cluster-wide settings, which may change the voters from this entry on.
+
+        `wait_for_all` concerns only the start of a node. A cluster that had quorum, with no absent node in an unknown
+        state, keeps it under its new settings.
+        """
         before, self._agreed = self._agreed, agreed_in(self.state.cib)
         if self._agreed == before:
             return
@@ -102,7 +117,7 @@ class EntryLog(Replica):
             self.seen_all = self.view_seen_all = True
 
     def _acknowledge(self) -> None:
-        """Say how far this member is, where somebody waits for it."""
+        """Send an acknowledgement of this member's progress, if one is due."""
         if self.phase is not Phase.SYNCED or self.view is None:
             return
         received, durable = self.index, self._saving.disk.durable(self.index)
@@ -111,6 +126,7 @@ class EntryLog(Replica):
             self._send(Ack(view=self.view.id, received=received, durable=durable, checked=checked, digest=digest))
 
     def _acked(self, sender: int, ack: Ack, *, mine: bool) -> None:
+        """Record a member's acknowledgement, compare this replica's digest with the DC's, and commit what is possible."""
         name = next((hello.node for hello in self._hellos.values() if hello.node_id == sender), None)
         if name is None:
             return
@@ -124,6 +140,9 @@ class EntryLog(Replica):
         self._advance()
 
     def _odd_replica(self, dc: str) -> None:
+        """Handle a configuration that differs from the DC's: save it as a fork, discard it, and join again to get a
+        fresh copy.
+        """
         self._out.append(fx.Report(severity="critical", code="replica-differs", fields={"from": dc}))
         self._out.append(
             fx.SaveFork(
@@ -135,7 +154,7 @@ class EntryLog(Replica):
         self._leave(f"this replica differs from {dc}'s")
 
     def _advance(self) -> None:
-        """Commit what may be committed, in order."""
+        """Commit the entries that may be committed, in order."""
         while (slot := self._commits.next) is not None and self._may_commit(slot):
             self._commits.commit(slot)
             if isinstance(slot.entry, entries.Noted):

@@ -1,7 +1,11 @@
-"""The starting state of a view: whose state is its source, and what the hellos change in it. Equal on every member.
+"""Computes the starting state of a new view (agreed membership). The result is the same on every member.
 
-Decided here: the presence of every node, whose history is kept, replaced or erased, which undelivered or unexecuted
-requests are void (rules of the log 4, 5, 6, 8). Runs after the snapshot, before the first entry of the view.
+Each member begins a view with a hello message that describes its state. From the hellos, `make_plan` chooses the
+source, the member whose state all start from. `establish` then adapts that state, after the snapshot and before the
+first entry of the view.
+
+It decides the presence of every node, whose operation history is kept, replaced or erased, and which undelivered or
+unexecuted requests are void (rules of the log 4, 5, 6 and 8, in docs/rules.md).
 """
 
 from __future__ import annotations
@@ -33,21 +37,25 @@ from .remotes import doubt_served, look_again
 from .state import ReplicatedState, coded_by, result_by
 from .unseen import set_followed, still_followed
 
-# What the hellos of a view say together: whose state is the view's starting state, and its epoch.
-# Decided here, as pure functions of the hellos (equal on every member, because the hellos are equal): the source, the new epoch, whether
-# a snapshot is needed, the fate of each member's own history, and the DC. Source: the project's rules of the log, 2 (epoch), 3 (synced),
-# 6 (merge).
+# The plan for a view. These are pure functions of the hellos, so every member gets the same result: the source, the new
+# epoch, which members need a snapshot, what happens to each member's own history, and the DC.
+# Source: the project's rules of the log, 2 (epoch), 3 (synced), 6 (merge).
 
 
 def _feature_key(feature_set: str) -> tuple[int, ...]:
-    """Feature sets compare by their numbers; what is no number counts as 0."""
+    """Return the sort key of a feature set. A part that is not a number counts as 0."""
     return tuple(int(part) if part.isdecimal() else 0 for part in feature_set.split("."))
 
 
 def strangers(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
-    """Members whose state belongs to another cluster: they get nothing and count for nothing. Those who were at work together stay, then
-    the greater number, then the higher rank. The first settings of all may have been lost before they were committed; who has those alone
-    takes the others'."""
+    """Return the members whose state belongs to another cluster. They get no state and do not count.
+
+    The cluster that stays is the one with the most members that were synced, then with the most members, then with the
+    highest `rank`.
+
+    The very first settings may have been lost before they were committed. A member that has only those is not foreign,
+    and adopts the others' settings.
+    """
     groups: dict[str, list[Hello]] = {}
     for hello in hellos.values():
         if hello.identity and not (hello.dirty and hello.settings_epoch == 1):
@@ -59,16 +67,23 @@ def strangers(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
 
 
 def _standing(group: Sequence[Hello]) -> tuple[object, ...]:
+    """Return the sort key by which the members of one cluster compete with those of another."""
     return (sum(hello.synced for hello in group), len(group), max(rank(hello) for hello in group))
 
 
 def outdated(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
-    """Members of a release that takes what runs on remote nodes for stopped, where there are remote nodes: one of them as DC would start it
-    a second time. They get nothing and count for nothing. Who has not left since it was let in stays: that was before the first member that
-    knows remote nodes came, and as long as it is here none of them is connected (`core/executor`). So does one that knows more than all who
-    have remote nodes: theirs may be gone. One that stays lets in all others, so then everybody does: otherwise the members would part.
+    """Return the members that are excluded because their release does not support the configured remote nodes.
 
-    The same holds for a release that knows remote nodes, but not those of bundles (`core/scheduler/facts/bundles`)."""
+    Such a release considers the resources on remote nodes stopped, and as DC would start them a second time. Excluded
+    members get no state and do not count. There are exceptions:
+
+    - A member stays if it has not left since it was admitted. It was admitted before the first member that supports
+      remote nodes joined, and no remote node is connected as long as it is present (`core/executor`).
+    - A member stays if no member with remote nodes has a newer state, because those remote nodes may have been removed.
+    - If one such member stays, all do. That member admits all others, so the members would otherwise disagree.
+
+    The same applies to a release that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
+    """
     serving = [hello for hello in hellos.values() if hello.admits]
     admitted = {boot_id for hello in serving for boot_id in hello.admits}
     least = max((hello.least_rules for hello in serving), default=REMOTE_NODES)
@@ -83,35 +98,42 @@ def outdated(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
 
 
 class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """How the members of a view come to one starting state. `source`: name of the member whose state all start from. `epoch`: to be
-    promised by all. `needs`: members that do not hold the source's state. `own_history`: members whose own node_state replaces what the
-    source has of them. `fresh`: members whose history is unknown (new manager or unsynced): erase it and probe. `rules`: of the log's later
-    rules, those that all members know."""
+    """How the members of a view reach a common starting state."""
 
-    source: str
-    epoch: int
-    needs: tuple[str, ...]
-    own_history: tuple[str, ...]
+    source: str  # the member whose state all start from
+    epoch: int  # the new epoch, which every member must record on disk
+    needs: tuple[str, ...]  # the members that lack the source's state, and need a snapshot
+    own_history: tuple[str, ...]  # the members whose own `node_state` replaces the source's copy
+    # The members whose history is unknown, because their manager is new or was not synced. It is erased, and they are
+    # probed.
     fresh: tuple[str, ...]
-    feature_set: str
+    feature_set: str  # the lowest among the members
     previous_dc: str | None
-    rules: int = RULES
+    rules: int = RULES  # the newest version of the log's rules that all members know
 
 
 def rank(hello: Hello) -> tuple[object, ...]:
-    """The greatest decides the configuration: lineage before version, so that a minority's higher epoch does not win.
+    """Return the sort key for choosing the source. The member with the highest key provides the configuration.
 
-    With equal positions the configurations are equal; then one that held the state of its last view knows the status too,
-    and one that comes from its disk alone does not; then the later version, then the lowest id."""
+    The log position, whose first part is the lineage (the last epoch in which the configuration could be changed),
+    comes before the CIB version, so that a minority's higher CIB epoch does not win.
+
+    Equal positions mean equal configurations. A member that held the state of its last view then wins, because it also
+    knows the status, which a member that started from its disk does not. The remaining criteria are the later CIB
+    version and the lowest node id.
+    """
     return (hello.position, hello.synced, hello.cib_version, -hello.node_id)
 
 
 def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> SyncPlan:
-    """`hellos` by node name, at least one. Who votes now the source knows best. A member is fresh when it did not come out of a
-    view with the state (a new manager, or one that never finished synchronising): its memory of what it runs is gone.
+    """Return the plan for a view. `hellos` is keyed by node name, and must not be empty.
 
-    `shut_out`: of members that are `outdated`. They do not know it, and wait for the snapshot of the epoch that follows from all hellos:
-    this view gets another epoch."""
+    The voters are taken from the source, which has the best knowledge of them. A member is fresh if it did not hold the
+    state of its last view, because its manager is new or never finished synchronizing. It no longer knows what it runs.
+
+    `shut_out` has the hellos of the `outdated_members`. They do not know that they are excluded, and wait for the
+    snapshot of the epoch that follows from all hellos. So this view gets a different epoch.
+    """
     ordered = sorted(hellos.values(), key=lambda hello: hello.node_id)
     source = max(ordered, key=rank)
     same = [
@@ -137,8 +159,10 @@ def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> 
 
 
 def _is_majority(ordered: Sequence[Hello], source: Hello) -> bool:
-    """Whether the members are one, of every electorate that the source knows. Where a released version is among them, all count as it
-    does."""
+    """Return whether the members form a majority of every electorate (set of voters) that the source knows.
+
+    If a member runs an earlier release that sends no electorates, all members count the votes as that release does.
+    """
     if all(hello.electorates for hello in ordered):
         counted = [
             (sum(votes.get(hello.node, 0) for hello in ordered), majority) for votes, majority in source.electorates
@@ -149,13 +173,19 @@ def _is_majority(ordered: Sequence[Hello], source: Hello) -> bool:
 
 
 def _previous_dc(ordered: Sequence[Hello], source: Hello) -> str | None:
-    """The DC stays: the source's own idea first (it holds the lineage), if that node is here."""
+    """Return the DC that the source last knew, if that node is a member. The source holds the lineage, so its choice
+    counts.
+    """
     present = {hello.node for hello in ordered}
     return source.dc if source.dc in present else None
 
 
 def pick_dc(synced: Mapping[str, Hello], previous: str | None) -> str | None:
-    """Sticky, else the member with the lowest feature set, then the lowest id; None while nobody is synced."""
+    """Return the DC, or None while no member is synced.
+
+    The previous DC stays if it is synced. Otherwise the member with the lowest feature set is chosen, and among those
+    the one with the lowest id.
+    """
     if previous is not None and previous in synced:
         return previous
     if not synced:
@@ -171,8 +201,11 @@ def establish(
     known: Sequence[tuple[str, int]],
     idle: Sequence[str] = (),
 ) -> None:
-    """Turn the source's state into the starting state of the view. `known` has name and id of every node by the files; what was agreed
-    comes first. `idle` are nodes that are up with another cluster's state, and run nothing."""
+    """Turn the source's state into the starting state of the view.
+
+    `known` has the name and id of every node according to the settings files; agreed settings take precedence.
+    `idle` names the nodes that are up with another cluster's state and run nothing.
+    """
     agreed = agreed_in(state.cib)
     for name, node_id in known if agreed is None else ():
         state.record(name).id = node_id
@@ -207,7 +240,10 @@ def establish(
 
 
 def _unsettle_absent(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
-    """Forget who was settled. The nodes that join may come from a partition that has had an arbiter's grant together with them."""
+    """Treat the absent nodes that were known to be stopped as lost again.
+
+    The joining nodes may come from a partition that held an arbiter's grant together with those nodes.
+    """
     for name, record in sorted(state.nodes.items()):
         if record.id and name not in members and name not in awaited and settled_by(record.presence) is not None:
             unsettle(state, name)
@@ -216,11 +252,14 @@ def _unsettle_absent(state: ReplicatedState, members: Collection[str], awaited: 
 def goes_down(
     state: ReplicatedState, node: str, boot_id: str, hellos: Mapping[str, Hello], source: str
 ) -> list[fx.Report | fx.StopNode]:
-    """The effects that take this node down, if others were told while it was away that this very boot of it is off: they count on that.
-    Otherwise there are none. It is called before `establish`.
+    """Return the effects that take this node down if its current boot was declared off while it was absent, or else
+    nothing.
 
-    `state` is the source's, which does not say so when the source is this node: then the others' hellos do. Of two that hold
-    each other for off the source stays, so that one is left."""
+    The other nodes rely on that declaration. Call this before `establish`.
+
+    `state` is the source's state. If this node is the source, that state does not show the declaration, but the other
+    members' hellos do. If two nodes each consider the other off, the source stays, so that one survives.
+    """
     record = state.nodes.get(node)
     known = record is not None and record.presence is Presence.DOWN and record.boot_id == boot_id
     if not known and not _accusers(node, boot_id, hellos, source):
@@ -240,7 +279,9 @@ def goes_down(
 
 
 def _accusers(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str) -> list[str]:
-    """Members that hold this boot for off, without those that the source itself holds for off."""
+    """Return the members that consider this boot of the node off. If the node is the source, leave out those that it
+    considers off itself.
+    """
     own = hellos.get(node)
     held = set(own.fenced) if own is not None and node == source else set()
     return [
@@ -251,10 +292,13 @@ def _accusers(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str)
 
 
 def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: Collection[tuple[str, str]]) -> None:
-    """A member that said hello: its boot, its history, its unexecuted requests. One that has been synced elsewhere may have changed what
-    runs there."""
+    """Add a member that has sent its hello to the state: its boot, its operation history, and its unexecuted requests.
+
+    A member that was synced in another partition may have changed what runs on it.
+    """
     if plan.rules >= entries.FORMER_NAMES and not has_place(state.cib, hello.node):
-        hello = msgspec.structs.replace(hello, status=None)  # it comes again under its new name, and is probed then
+        # it will rejoin under its new name, and is probed then
+        hello = msgspec.structs.replace(hello, status=None)
     record = state.record(hello.node)
     rebooted = record.boot_id not in ("", hello.boot_id)
     restarted = record.incarnation not in (0, hello.incarnation)
@@ -265,7 +309,7 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
     if rebooted:
         lose_node(state.lives, state.owed, hello.node)
     if rebooted or restarted or hello.node in plan.fresh:
-        is_from_disk = hello.status is not None and not hello.synced  # what it held when it left, in this boot
+        is_from_disk = hello.status is not None and not hello.synced  # what it ran when it left, in this boot
         if is_from_disk and hello.status is not None:
             status.replace_node_state(state.cib, hello.status)
         if not is_from_disk and record.boot_id != hello.boot_id:
@@ -284,11 +328,11 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
         status.replace_node_state(state.cib, hello.status)
         drop_requests(state, hello.node, keep=hello.running)
         if plan.rules >= entries.TRUE_HISTORIES:
-            doubt_served(state, hello.node)  # its history tells which connections it had
+            doubt_served(state, hello.node)  # its history shows which remote connections it had
         if plan.rules >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
-            look_again(
-                state, hello.node
-            )  # its clones' instances count as ended: what is found is introduced to the others
+            # Its clone instances count as stopped. Probe again, so that those that are found are announced to the other
+            # instances.
+            look_again(state, hello.node)
     else:
         drop_requests(state, hello.node, keep=hello.running)
     if plan.rules >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not rebooted:
@@ -306,17 +350,20 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
 
 
 def _settle_fences(state: ReplicatedState, hello: Hello, carried_out: Collection[tuple[str, str]], rules: int) -> None:
-    """A newer boot id settles what was owed for this node, and a request that its executor does not run is void. What is being
-    `carried_out` (executor, key) comes to its own end: as a rule it is why the node has booted."""
+    """Void the open fencing requests that a member's hello makes obsolete.
+
+    A new boot id cancels the fencings of that node. A request that its executor is not running is void too. A fencing
+    in `running_keys`, which has (executor, key) pairs, is left to finish, because it is usually the reason why the node
+    has rebooted.
+    """
     for fence in state.fences.values():
         if not fence.is_open:
             continue
         request, key = fence.request, f"fence:{fence.request.id}"
         cause: Said = ""
         if request.target == hello.node and request.action != "on" and request.boot_id != hello.boot_id:
-            is_why = (
-                bool(request.boot_id) and (request.executor, key) in carried_out
-            )  # one never seen before may have run all the while
+            # A target that was never seen before may have been running all along.
+            is_why = bool(request.boot_id) and (request.executor, key) in carried_out
             cause = "" if is_why else say("reasons.target-booted")
         elif request.executor == hello.node and key not in hello.running:
             cause = say("reasons.not-committed")
@@ -338,9 +385,15 @@ def _settle_fences(state: ReplicatedState, hello: Hello, carried_out: Collection
 
 
 def _doubt_the_rebooted(state: ReplicatedState) -> None:
-    """A member is lost. With the policy ignore it serves on without votes, and so does whoever has joined it since: a node
-    that was rebooted by fencing may be up again, on that side. It is lost with it. The members have no common time here, so the
-    policy counts wherever it stands, whatever dates its rule names."""
+    """With `no-quorum-policy=ignore`, treat the nodes that fencing has rebooted as lost again. Call this when a member
+    is lost.
+
+    With that policy the lost member keeps its services without quorum, and so does any node that has joined it since. A
+    rebooted node may be up again in that partition, so it is lost together with the member.
+
+    The members have no common clock here, so the policy counts wherever it is configured, whatever dates its rule
+    names.
+    """
     if all(text.strip().lower() != "ignore" for text in option_texts(state.cib, "no-quorum-policy")):
         return
     last = {
@@ -357,7 +410,10 @@ def _doubt_the_rebooted(state: ReplicatedState) -> None:
 
 
 def _miss(state: ReplicatedState, name: str, view: View, rules: int) -> None:
-    """A known node that is not a member of this view."""
+    """Update a known node that is not a member of this view.
+
+    If it was present, it has now left cleanly, or is in its grace period (only its manager is gone), or is lost.
+    """
     record = state.nodes[name]
     if record.presence not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED):
         return

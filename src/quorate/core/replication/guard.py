@@ -1,12 +1,17 @@
-"""Changes of the configuration, but for five things that none of them takes away in passing.
+"""Applies configuration changes while protecting five things that no change may remove as a side effect.
 
-The cluster's settings (`core/quorum/agreement`) and who votes (`core/quorum/last_man`) are the cluster's own: they stand in the CIB so
-that they are in the log, on every disk and in every snapshot, and whoever reads or changes the configuration does not see them
-(`own_sets_aside`). The cluster itself changes them (under CLIENT), the settings only by a step that follows from the present ones.
-The same holds for an update of the nodes (`core/update`).
-The refusal of two nodes without defence (`core/manager/upkeep`) stands there like any option, and the operator can accept what is refused;
-a replacement that knows nothing of it leaves it as it is.
-The status is what the cluster knows; a document that is brought in as a whole has at best an old one. So is whether there is quorum.
+- The cluster-wide settings (`core/quorum/agreement`).
+- The set of voters (`core/quorum/last_man`).
+- The state of a rolling update (`core/update`).
+- The option `two-nodes-without-defence=refused` (`core/manager/upkeep`). It is an ordinary option, and the operator can
+  set it to `accepted`, but a replacement that does not mention it leaves it in place.
+- The status section and the quorum flag. They reflect what the cluster knows now, and a document that is loaded as a
+  whole has at best an old copy.
+
+The first three are the cluster's internal property sets. They are stored in the CIB so that they are in the log, on
+every disk and in every snapshot, but clients that read or change the configuration do not see them
+(`hide_internal_sets`). Only the cluster changes them, under the client name `CLIENT`, and it changes the settings only
+by a step that follows from the current ones.
 """
 
 from __future__ import annotations
@@ -37,23 +42,25 @@ from quorate.model.settings import agreed
 
 from .state import LOCAL_ATTRIBUTES, ReplicatedState
 
-CLIENT = "quorate-core"
-OWN = frozenset({agreed.SET, last_man.SET, update_marks.SET})
+CLIENT = "quorate-core"  # the client name under which the cluster itself makes changes
+OWN = frozenset({agreed.SET, last_man.SET, update_marks.SET})  # the ids of the internal property sets
 _SET = "cib-bootstrap-options"
 
 
 def refusal() -> bytes:
+    """Return `refusal_element` as XML text."""
     return etree.tostring(refusal_element())
 
 
 def refusal_element() -> etree._Element:
+    """Return a property set that contains `two-nodes-without-defence=refused`."""
     holder = etree.Element("cluster_property_set", {"id": _SET})
     etree.SubElement(holder, "nvpair", {"id": f"{_SET}-{OPTION}", "name": OPTION, "value": REFUSED})
     return holder
 
 
 def guarded(cib: Cib, operation: Operation) -> CibResult:
-    """Apply a change, and put back what it must not take away."""
+    """Apply a change to the CIB, and restore whatever it must not remove."""
     if is_of_status(operation.kind, operation.section, operation.xpath):
         with private_aside(cib):
             return apply(cib, operation, with_patch=False)
@@ -67,7 +74,7 @@ def guarded(cib: Cib, operation: Operation) -> CibResult:
     if known is not None and outcome.rc == 0:
         cib.status[:] = list(known)
         cib.touch()
-    for name, value in local.items():  # also a patch or a modification of the whole document may have them
+    for name, value in local.items():  # a patch or a modification of the whole document may contain them too
         if value is not None:
             cib.root.set(name, value)
         elif name in cib.root.attrib:
@@ -88,7 +95,10 @@ def guarded(cib: Cib, operation: Operation) -> CibResult:
 
 @contextmanager
 def own_sets_aside(cib: Cib) -> Iterator[None]:
-    """The document as others see it, also without private attributes. What they put in under the same names goes."""
+    """Temporarily reduce the CIB to what clients see: no internal property sets and no private attributes.
+
+    Any set that a client adds under the id of an internal one is discarded afterwards.
+    """
     own = [(place, each) for place, each in enumerate(_options(cib)) if each.get("id") in OWN]
     with update_marks.marks_shown(cib):
         _remove(cib, [each for _, each in own])
@@ -98,12 +108,13 @@ def own_sets_aside(cib: Cib) -> Iterator[None]:
         finally:
             options = _options(cib)
             _remove(cib, [each for each in options if each.get("id") in OWN])
-            for place, each in own:  # where they stood: replicas must be equal to the letter
+            for place, each in own:  # at the same index: replicas must be identical byte for byte
                 options.insert(place, each)
                 cib.index_subtree(each)
 
 
 def _options(cib: Cib) -> etree._Element:
+    """Return the `crm_config` section, and create it if it is missing."""
     found = cib.section("crm_config")
     return found if found is not None else etree.SubElement(cib.configuration, "crm_config")
 
@@ -117,7 +128,11 @@ def _remove(cib: Cib, sets: list[etree._Element]) -> None:
 
 
 def _by_the_cluster(cib: Cib, operation: Operation) -> CibResult:
-    """The settings change by one step at a time, whoever asks; nodes that were removed have no place in the configuration any more."""
+    """Apply a change that the cluster itself makes.
+
+    The settings change only one step at a time, whoever submits it. Nodes that the step renames or removes are also
+    renamed in, or removed from, the configuration.
+    """
     if not follows(cib, operation):
         return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
     try:
@@ -140,12 +155,15 @@ def _by_the_cluster(cib: Cib, operation: Operation) -> CibResult:
 
 
 def follows(cib: Cib, operation: Operation) -> bool:
-    """Whether an operation may follow the present state of an update. False for a step of an update that was decided from another state
-    than the present one: two cannot both count."""
+    """Return False for an update step that was derived from another state than the current one, and True for anything
+    else.
+
+    Two steps from the same state must not both take effect.
+    """
     try:
         following = update_marks.proposed(operation.xml)
     except msgspec.MsgspecError:
-        return True  # of a later release; such members take no step beside this one
+        return True  # written by a later release; such members take no step while this one is present
     present = update_marks.updates_in(cib) if following is not None else None
     return following is None or present is None or following.serial == present.serial + 1
 
@@ -158,33 +176,41 @@ def _remove_node(cib: Cib, operation: Operation, name: str) -> None:
 
 
 def brings_a_status(operation: Operation) -> bool:
-    """A saved document has the status of its day, and an erased one has none. Who is here and what runs does not change with it."""
+    """Return whether the operation replaces or erases the whole document, including the status section.
+
+    A saved document has an old status, and an erased one has none. Neither changes which nodes are present or what runs
+    on them.
+    """
     whole = operation.section in (None, "all", "cib") and operation.xpath is None
     return operation.kind == "erase" or (operation.kind == "replace" and whole)
 
 
-# Changes of the status section by hand, as with `cibadmin --delete`: what runs is not forgotten by them.
-# Of a member's resources what may run is looked for again. A node that has left cannot be asked: what it holds stays as it was. Of all
-# other nodes anything may be taken away: nothing of theirs runs.
+# Manual changes of the status section, as with `cibadmin --delete`, must not make the cluster forget what is running.
+# On a member, the resources that may be running are probed again. A node that has left with running services cannot be
+# probed, so its history is restored unchanged. For all other nodes anything may be deleted, because nothing runs on
+# them.
 
 _TAKING = frozenset({"delete", "delete-all", "replace", "patch"})
 _OF_STATUS = (b"status", b"lrm", b"node_state")
 
 
 class AtStake(msgspec.Struct, frozen=True):
-    """A resource's history on a node that a change by hand could take away. `history` is the `lrm_resource` as it was before the change."""
+    """A copy of a resource's history on a node, taken before a manual change that could delete it."""
 
     node: str
-    history: Element
+    history: Element  # the `lrm_resource` element as it was before the change
 
 
 def takes_from_status(change: entries.Change) -> bool:
-    """Whether it may."""
+    """Return whether the change may delete something from the status section."""
     text = (change.xpath or "").encode() + (change.xml or b"")
     return change.kind in _TAKING and (change.section == "status" or any(word in text for word in _OF_STATUS))
 
 
 def kept_nodes(state: ReplicatedState) -> list[str]:
+    """Return the nodes whose history is protected: present nodes, nodes that left with running services, and connected
+    remote nodes.
+    """
     here = [
         name
         for name, record in state.nodes.items()
@@ -196,7 +222,9 @@ def kept_nodes(state: ReplicatedState) -> list[str]:
 
 
 def at_stake(state: ReplicatedState) -> list[AtStake]:
-    """What a change could take away, and nobody else would know."""
+    """Return copies of the histories that must survive a change: those of resources that may be running or are due to
+    be probed.
+    """
     return [
         AtStake(name, copy.deepcopy(history))
         for name in kept_nodes(state)
@@ -206,6 +234,9 @@ def at_stake(state: ReplicatedState) -> list[AtStake]:
 
 
 def bring_back(state: ReplicatedState, before: list[AtStake]) -> None:
+    """Put back the saved histories that a change has deleted or emptied. On present nodes, mark those resources to be
+    probed again.
+    """
     for each in before:
         there = status.find_history(state.cib, each.node, each.history.get("id", ""))
         if there is not None and len(there) >= min(1, len(each.history)):

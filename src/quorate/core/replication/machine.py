@@ -1,14 +1,22 @@
-"""The log of one node: from view to starting state, from entry to commit.
+"""One node's replica of the log: it synchronizes the state at the start of each view, and handles the engine's
+messages.
 
-Decided here: when this node holds the view's state (*synced*), and when a view goes on without a member. Not decided here: what an entry
-does (`apply`), whose state is taken (`establish`), rights (`core/quorum`).
+A view is one agreed membership, reported by the engine (the membership and messaging process). Each view goes through
+these phases:
 
-A view goes through phases: HELLO (every member says what it has), STATE (waiting for the source's snapshot, if this
-node needs it), SAVING (the starting state and the promised epoch go to disk), SYNCED. From the last hello on, entries
-of the view count; a member that waits for the snapshot keeps them in a bounded buffer.
+- HELLO: every member sends a hello message that describes its state.
+- STATE: this node waits for a snapshot from the source (the member whose state all adopt), if it needs one.
+- SAVING: the starting state and the promised epoch are written to disk.
+- SYNCED: this node holds the view's state.
 
-How entries are applied and committed is in `entry_log`, who may change the configuration and who is DC in `replica`, what waits to be
-sent in `outbox`, what goes to the disk in `saving`. Source: the project's rules of the log 1 to 6.
+Entries count from the last hello on. A member that waits for the snapshot keeps them in a bounded buffer.
+
+This module decides when this node is synced, and when a view continues without a member. `establish` decides whose
+state is adopted, `apply` what an entry does, and `core/quorum` the partition's permissions. `entry_log` applies and
+commits entries, `replica` decides whether the configuration may change and which node is DC, `outbox` queues what is to
+be sent, and `saving` writes to disk.
+
+Source: the project's rules of the log 1 to 6 (docs/rules.md).
 """
 
 from __future__ import annotations
@@ -43,15 +51,20 @@ from .saving import DISK_TIMER, keep_fork, version_of
 from .state import ReplicatedState
 from .unseen import agree_on_marks
 
-HELLO_DEADLINE_NS = 3 * SECOND
+HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
 HELLO_TIMER = "replication-hello"
 
 
 class Replication(EntryLog):
-    """`handle_*` return effects for the driver and inner events for the manager's machines, in order."""
+    """The state machine of the replicated log.
+
+    The `handle_*` methods return the effects for the driver and the events for the manager's other parts, in order.
+    """
 
     def recall(self, *, dirty: bool, forked: str) -> None:
-        """What the disk says of the configuration that it gave back, and of nodes that left while something ran on them."""
+        """Restore what the disk records besides the configuration: whether it is uncommitted or forked, and which nodes
+        left with running services.
+        """
         for name, boot_id in self._saving.recall(dirty=dirty, forked=forked).items():
             record = self.state.record(name)
             record.presence, record.boot_id = Presence.HOLDING, boot_id
@@ -59,7 +72,7 @@ class Replication(EntryLog):
             rules.write_node_state(self.state, name)
 
     def submit(self, entry: entries.Entry) -> list[Output]:
-        """Put an entry into the log, now or as soon as this node holds the state and the engine takes more."""
+        """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
         if not self.is_synced or not self._outbox.is_free:
             return self._outbox.keep(entry)
         self._send(entry)
@@ -80,10 +93,11 @@ class Replication(EntryLog):
                 self._outbox.room = event.room_bytes
                 self._send_waiting()
             case _:
-                pass  # reports of links and flow are the node's business
+                pass  # other parts of the manager handle the remaining events
         return self._drain()
 
     def handle_saved(self, event: ev.Saved) -> list[Output]:
+        """Handle the result of a disk write. If it has failed, leave the view and exit."""
         was_record = self._saving.disk.end(event.key)
         if event.error:
             self._out.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
@@ -106,15 +120,14 @@ class Replication(EntryLog):
         if name == FLOW_TIMER:
             self._send_waiting()
         if name == ACK_TIMER:
-            if self._saving.disk.has_records:  # a disk that was quick hurries nobody later
+            if self._saving.disk.has_records:  # after a fast disk write, later acknowledgements need not hurry
                 self._acks.hurry()
             self._acknowledge()
             if self._saving.disk.has_records:
                 self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
         if name == HELLO_TIMER and self.phase is Phase.HELLO and now < self._heard_at + HELLO_DEADLINE_NS:
-            self._out.append(
-                fx.SetTimer(name=HELLO_TIMER, at=self._heard_at + HELLO_DEADLINE_NS)
-            )  # a slow line, but it moves
+            # The link is slow, but data is still arriving.
+            self._out.append(fx.SetTimer(name=HELLO_TIMER, at=self._heard_at + HELLO_DEADLINE_NS))
         elif name == HELLO_TIMER and self.phase is Phase.HELLO and self.view is not None:
             missing = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
             heard = [hello.node_id for hello in self._hellos.values()]
@@ -124,6 +137,7 @@ class Replication(EntryLog):
         return self._drain()
 
     def _drain(self) -> list[Output]:
+        """Queue the disk writes that are due, and return and clear the collected outputs."""
         if self.phase is Phase.SYNCED:
             self._saving.keep_holders(self.changes, self._now)
         self._saving.mark(self._now)
@@ -132,6 +146,7 @@ class Replication(EntryLog):
         return out
 
     def _view_changed(self, view: group.View, now: int) -> None:
+        """Abandon the previous view, and send this node's hello if it is a member of the new one."""
         self._abandon_view()
         self.changes += 1
         self.view = view
@@ -175,7 +190,7 @@ class Replication(EntryLog):
         self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
 
     def _settings_told(self) -> dict[str, Any]:
-        """What a hello says of the cluster's settings."""
+        """Return the fields of the hello that describe the cluster-wide settings."""
         if not self.agrees:
             return {}
         agreed = agreed_in(self.state.cib)
@@ -197,6 +212,7 @@ class Replication(EntryLog):
         }
 
     def _admitted(self) -> tuple[str, ...]:
+        """Return the boot ids of this node and of the cluster nodes that it knows as present or lost."""
         known = [
             each for each in self.state.nodes.values() if is_present(each.presence) or each.presence is Presence.LOST
         ]
@@ -204,15 +220,18 @@ class Replication(EntryLog):
 
     @property
     def lacks_room(self) -> bool:
-        """The disk of this node is full, or nearly so."""
+        """Whether this node's disk is full or nearly full."""
         return self._saving.disk.is_short
 
     @property
     def _held_something(self) -> bool:
-        """Whether, by its disk, this node left the cluster in this boot while services ran on it; nobody else may know."""
+        """Whether the disk records that this node left the cluster in this boot with running services. No other node
+        may know that.
+        """
         return self._saving.is_holder(self.identity.node, self.identity.boot_id)
 
     def _own_status(self) -> bytes | None:
+        """Return this node's `node_state` element, compressed, or None if it has none."""
         own = status.node_state_bytes(self.state.cib, self.identity.node)
         return None if own is None else zlib.compress(own, 1)
 
@@ -223,6 +242,7 @@ class Replication(EntryLog):
         self._out.append(fx.Report(severity="critical", code="engine-gone", fields={"cause": event.cause}))
 
     def _lost(self, event: group.SubmissionLost) -> None:
+        """Handle a message of this node that the engine could not send."""
         message = self._outbox.lost(event.token)
         if message is None:
             return
@@ -241,13 +261,13 @@ class Replication(EntryLog):
             self._out.append(fx.Report(severity="error", code="bad-message", fields=fields))
         if isinstance(received.void, entries.ENTRY_TYPES):
             self._out.append(ev.EntryLost(entry=received.void, cause="delivered in another view"))
-        self._heard_at = now  # also a part of a long hello
+        self._heard_at = now  # a part of a long hello counts too
         if received.message is not None:
             self._message(event.sender, received.message, mine=event.token is not None, now=now)
 
     def _message(self, sender: int, message: Message, *, mine: bool, now: int) -> None:
         if any(hello.node_id == sender for hello in self.outdated.values()):
-            return  # it does not know that it has no part
+            return  # the sender does not know that it is excluded
         match message:
             case Hello():
                 self._hello(sender, message)
@@ -278,6 +298,7 @@ class Replication(EntryLog):
         self._maybe_plan()
 
     def _proceed(self, message: Proceed) -> None:
+        """Continue without the members whose hello is overdue. If this node is one of them, leave and join again."""
         if self.phase is not Phase.HELLO:
             return
         heard = {hello.node_id for hello in self._hellos.values()}
@@ -288,6 +309,7 @@ class Replication(EntryLog):
         self._maybe_plan()
 
     def _maybe_plan(self) -> None:
+        """Once all hellos are in, plan the synchronization, and send or await the snapshot if one is needed."""
         assert self.view is not None
         heard = {hello.node_id for hello in self._hellos.values()} | self._without
         if not set(self.view.members) <= heard:
@@ -319,7 +341,12 @@ class Replication(EntryLog):
         agree_on_marks(self.state.cib, plan.rules, self._hellos.values(), plan.needs)
 
     def _is_shut_out(self) -> bool:
-        """Whether this node has no part in the view: its state is not that of the others' cluster, now or when it last saw them."""
+        """Exclude the members with another cluster's state or an outdated release. Return whether this node itself has
+        no part in the view.
+
+        It has none if its state belongs to another cluster than that of the other members, now or when it last saw
+        them.
+        """
         assert self.view is not None
         self.strangers = {name: self._hellos[name] for name in strangers(self._hellos)}
         for name in self.strangers:
@@ -341,9 +368,13 @@ class Replication(EntryLog):
         self._hellos = {name: hello for name, hello in self._hellos.items() if name not in members}
 
     def _all_here(self) -> bool:
+        """Return whether every voter has sent a hello."""
         return all(name in self._hellos for name in self.electorate.votes)
 
     def _snapshot(self, message: Snapshot) -> None:
+        """Adopt the source's state. This node's own configuration is first saved as a fork if it has changes that would
+        be lost.
+        """
         if self.phase is not Phase.STATE or self._plan is None or message.epoch != self.epoch:
             return
         try:
@@ -363,6 +394,7 @@ class Replication(EntryLog):
         self._start_from(self.state)
 
     def _start_from(self, state: ReplicatedState) -> None:
+        """Establish the view's starting state, begin to write it to disk, and apply the buffered messages."""
         assert self.view is not None and self._plan is not None
         self.changes += 1
         self._out += goes_down(state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source)
@@ -381,6 +413,7 @@ class Replication(EntryLog):
                 self._apply(sender, message, mine=False)
 
     def _inflated_hellos(self) -> dict[str, Hello]:
+        """Return the hellos with their `status` decompressed. A damaged one becomes None."""
         inflated: dict[str, Hello] = {}
         for name, hello in self._hellos.items():
             if hello.status is not None:
@@ -393,6 +426,7 @@ class Replication(EntryLog):
         return inflated
 
     def _became_durable(self) -> None:
+        """Announce that this node has the view's starting state on disk."""
         assert self.view is not None
         digest = hashlib.md5(self.state.cib.config_digest().encode(), usedforsecurity=False).hexdigest()
         self._send(Synced(view=self.view.id, epoch=self.epoch, node=self.identity.node, digest=digest))
@@ -401,12 +435,15 @@ class Replication(EntryLog):
         hello = self._hellos.get(message.node)
         if hello is None or message.epoch != self.epoch or self._plan is None:
             return
-        if self.phase is Phase.STATE:  # it keeps its place in the order until the snapshot is in
+        if self.phase is Phase.STATE:  # buffer it, to keep its place in the order until the snapshot arrives
             self._buffer.append((hello.node_id, message))
             return
         self._mark_synced(message.node)
 
     def _mark_synced(self, name: str) -> None:
+        """Mark a member as synced and online, and check whether the view can now change the configuration and choose a
+        DC.
+        """
         hello = self._hellos[name]
         self.changes += 1
         assert self._plan is not None and self.view is not None
@@ -417,7 +454,8 @@ class Replication(EntryLog):
         rules.bump_status(self.state)
         if name == self.identity.node:
             self.phase = Phase.SYNCED
-            self.seen_all = self.seen_all or self.view_seen_all  # everybody is here, or a member vouches for it
+            # all nodes are present, or a member has seen them all
+            self.seen_all = self.seen_all or self.view_seen_all
         self._maybe_lineage()
         self._maybe_dc()
         if self.phase is Phase.SYNCED:
@@ -425,7 +463,9 @@ class Replication(EntryLog):
             self._acknowledge()
 
     def _watch_disk(self, now: int) -> None:
-        """A disk that neither takes a write nor refuses it: this member holds the others up, and must go."""
+        """Leave the view and exit if the disk neither completes nor fails a write, because this member would hold up
+        the others.
+        """
         seconds, again = self._saving.disk.watch(now)
         self._out += again
         if seconds:

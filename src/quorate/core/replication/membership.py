@@ -1,8 +1,11 @@
-"""Who belongs to the cluster, in the replicated state: brought in line with the settings that were agreed.
+"""Keeps the nodes in the replicated state in line with the agreed cluster-wide settings.
 
-Decided here: that a node that was added and has not been here counts as one that left cleanly, so that nobody fences it or waits for it;
-that one that was removed is forgotten; and which absent nodes keep the settings from being changed. An absent node that is not known to
-be off may act by the former settings, so it must be settled first. All of this follows from the state alone, equally on every member.
+- A node that was added and has never joined counts as cleanly shut down, so it is neither fenced nor waited for.
+- A node that was removed is forgotten.
+- An absent node that is not known to be off blocks a change of the settings, because it may still act under the former
+  ones.
+
+All of this depends only on the replicated state, so every member decides alike.
 """
 
 from __future__ import annotations
@@ -21,8 +24,12 @@ from .state import ReplicatedState
 
 
 def objection(state: ReplicatedState, step: Agreed) -> Said:
-    """Why this step of the settings may not be made while these nodes are away; "" when it may. That a node has come changes nothing for
-    one that is away: it may get its vote at once, and the former settings count on until the other is settled."""
+    """Return why the state of the nodes forbids this step of a settings change, or "" if it is allowed.
+
+    A step that only records the first arrival of an added node is always allowed, because it changes nothing for an
+    absent node. The new node may get its vote at once, and the former settings keep counting until the absent node is
+    known to be stopped.
+    """
     present = agreed_in(state.cib)
     if present is None or is_arrival(step):
         return ""
@@ -43,7 +50,9 @@ def objection(state: ReplicatedState, step: Agreed) -> Said:
 
 
 def applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
-    """Apply an entry with `apply_entry`, and do what follows from a step of the settings."""
+    """Apply an entry with `apply_entry`. If it is a step of a settings change, check it first, and update the nodes
+    afterwards.
+    """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
     if rules.lineage_reached and entry.request not in state.fates and (why := _refusal(state, entry)):
@@ -57,19 +66,22 @@ def applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appli
 
 
 def _refusal(state: ReplicatedState, entry: entries.Change) -> Said:
-    """Why a change of the configuration, if it is a step of the settings, may not be made; "" when it may."""
+    """Return why a configuration change is refused if it is a step of a settings change, or else ""."""
     if entry.client != CLIENT or SET.encode() not in (entry.xml or b""):
         return ""
     try:
         step = proposed(entry.xml)
     except AgreedError:
-        return ""  # refused by `guard`
+        return ""  # `guard` refuses it
     return objection(state, step) if step is not None else ""
 
 
 def enrol(state: ReplicatedState, step: Agreed | None) -> None:
-    """Bring the state's nodes in line with the agreed settings: nodes that are awaited count as gone, those that have no place any more are
-    forgotten. It is called after the settings have changed, and at the start of a view."""
+    """Bring the nodes in the state in line with the agreed settings.
+
+    Added nodes that have never joined count as cleanly shut down, and nodes that are no longer configured are
+    forgotten. This is called after the settings have changed, and at the start of a view.
+    """
     if step is None:
         return
     places = {node.name: node.id for each in (step, step.former) if each is not None for node in each.nodes}
@@ -86,7 +98,7 @@ def enrol(state: ReplicatedState, step: Agreed | None) -> None:
 
 
 def forget(state: ReplicatedState, name: str) -> None:
-    """Remove a node from the state, as if there had never been such a node."""
+    """Remove a node from the state, as if it had never existed."""
     for key in [key for key, each in state.pending.items() if name in (each.executor, each.node)]:
         del state.pending[key]
     for key in [key for key, fence in state.fences.items() if fence.request.target == name]:

@@ -1,13 +1,16 @@
-"""Who is still to be told of what has happened to a clone's instances.
+"""Tracks the clone notifications that are still owed, so that none is lost when the DC fails or computes a new
+transition.
 
-With notify=true every instance is told after one of them was started, stopped, promoted or demoted. The DC asks for that when the
-operation has ended; if it dies in between, or plans anew, the next plan knows nothing of it. So the state keeps, for each instance,
-its last operation with those who have not heard of it. Every replica derives it from the same requests and results.
+With `notify=true`, every instance of a clone is notified after one of them has been started, stopped, promoted or
+demoted. The DC requests these notifications when the operation has finished. If it fails in between, or replans, the
+next transition knows nothing of them. So the replicated state keeps each instance's last operation, with the instances
+that have not been notified of it. Every replica derives this from the same requests and results.
 
-Who starts meanwhile is among them: its plan was made when the others were still in their former roles, so it would follow nobody.
+An instance that starts meanwhile is owed the notification too. Its start was planned while the others still had their
+former roles, so it would follow no promoted instance.
 
-When two sides have both promoted and see each other again, one is demoted, and no plan says that the other stays. Those who were told to
-follow the former are owed that.
+When two partitions have each promoted an instance and then merge, one instance is demoted, and no transition says that
+the other stays promoted. The instances that followed the demoted one are owed that notification.
 """
 
 from __future__ import annotations
@@ -19,23 +22,25 @@ import msgspec
 from quorate.model.cib.status import COMPLETE, has_failed
 from quorate.model.entries import ActionRequest, ActionResult
 
-TOLD = frozenset({"start", "stop", "promote", "demote"})
-Instance = tuple[str, str]  # node, resource as its history is kept there
+TOLD = frozenset({"start", "stop", "promote", "demote"})  # the operations that cause notifications
+Instance = tuple[str, str]  # (node, resource id as it appears in that node's history)
 
 
 class Notice(msgspec.Struct, frozen=True, array_like=True):
-    """A notification that is still owed to instances of a clone. `request` is the operation to tell of. `to` has the instances that have
-    not been told."""
+    """A notification that is still owed to instances of a clone."""
 
-    request: ActionRequest
-    to: tuple[Instance, ...]
+    request: ActionRequest  # the operation to notify them of
+    to: tuple[Instance, ...]  # the instances that have not been notified yet
 
 
+# The owed notifications, by the instance that the operation was executed on.
 Owed = MutableMapping[Instance, Notice]
 
 
 def note_begin(owed: Owed, request: ActionRequest) -> None:
-    """An instance is started: it has not heard of a role that others got after its plan was made."""
+    """Record the request for an operation. An instance that starts is owed the role changes that its transition did not
+    know of.
+    """
     meta = request.meta
     if request.operation != "start" or meta.get("notify") != "true":
         return
@@ -50,7 +55,11 @@ def note_begin(owed: Owed, request: ActionRequest) -> None:
 
 
 def note_end(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest, result: ActionResult) -> None:
-    """An operation has ended: others are to be told of it, or one has been told. `pending`: what else is under way."""
+    """Record a finished operation. Either other instances must be notified of it, or it is itself a notification that
+    has been delivered.
+
+    `pending` has the other operations that are in flight.
+    """
     meta, operation = request.meta, request.operation
     if operation == "notify":
         if meta.get("notify_type") == "post":
@@ -70,7 +79,7 @@ def note_end(owed: Owed, pending: Iterable[ActionRequest], request: ActionReques
 
 
 def forget_node(owed: Owed, node: str) -> None:
-    """Nothing runs there any more."""
+    """Drop the notifications to and about the instances on a node where nothing runs any more."""
     for instance in sorted({instance for notice in owed.values() for instance in notice.to if instance[0] == node}):
         _forget(owed, instance)
     for instance in [instance for instance in owed if instance[0] == node]:
@@ -78,7 +87,7 @@ def forget_node(owed: Owed, node: str) -> None:
 
 
 def is_about(notice: ActionRequest, request: ActionRequest) -> bool:
-    """Whether a notification tells, afterwards, of this operation."""
+    """Return whether `notice` is a post-notification for the operation `request`."""
     operation = request.operation
     return (
         (notice.meta.get("notify_type"), notice.meta.get("notify_operation")) == ("post", operation)
@@ -88,23 +97,26 @@ def is_about(notice: ActionRequest, request: ActionRequest) -> bool:
 
 
 def plain(resource: str) -> str:
+    """Return the resource id without its instance number."""
     name, _, number = resource.rpartition(":")
     return name if name and number.isdecimal() else resource
 
 
 def _note_told(owed: Owed, notice: ActionRequest, operation: str) -> None:
+    """Record that an instance has received a post-notification."""
     for there, about in list(owed.items()):
         if about.request.operation == operation and is_about(notice, about.request):
             _strike(owed, there, (notice.node, notice.resource))
 
 
 def _forget(owed: Owed, instance: Instance) -> None:
-    """Strike an instance from all notices: it runs no longer, so it needs to know nothing."""
+    """Remove an instance from all notices. It no longer runs, so it needs no notifications."""
     for there in list(owed):
         _strike(owed, there, instance)
 
 
 def _strike(owed: Owed, there: Instance, instance: Instance) -> None:
+    """Remove a recipient from the notice about `subject`, and drop the notice if no recipient is left."""
     notice = owed[there]
     left = tuple(one for one in notice.to if one != instance)
     if left:
@@ -114,7 +126,7 @@ def _strike(owed: Owed, there: Instance, instance: Instance) -> None:
 
 
 def _newcomers(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest) -> set[Instance]:
-    """Instances that were started while the operation was under way, and perhaps not by its plan."""
+    """Return the instances that were started while the operation was in flight, possibly by another transition."""
     begun = (*pending, *(notice.request for notice in owed.values()))
     return {
         (one.node, one.resource)
@@ -126,7 +138,7 @@ def _newcomers(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequ
 
 
 def _audience(request: ActionRequest) -> set[Instance]:
-    """Instances of the same resource that are active after the plan that the operation was part of."""
+    """Return the instances of the same resource that are active after the transition that the operation belongs to."""
     present = _named(request, "active")
     if request.operation in ("start", "promote"):
         present |= _named(request, "start")
@@ -136,7 +148,11 @@ def _audience(request: ActionRequest) -> set[Instance]:
 
 
 def _named(request: ActionRequest, state: str) -> set[Instance]:
-    """Instances of the same resource that the operation's plan names as in this state, or as those to which this happens."""
+    """Return the instances of the same resource that the request lists in `notify_<state>_resource` and
+    `notify_<state>_uname`.
+
+    `state` is either a state, such as "active", or an operation, such as "start".
+    """
     meta, name = request.meta, plain(request.resource)
     unique = meta.get("globally_unique") == "true"
     names, nodes = (meta.get(f"notify_{state}_{what}", "").split() for what in ("resource", "uname"))
@@ -145,7 +161,9 @@ def _named(request: ActionRequest, state: str) -> set[Instance]:
 
 
 def _as_promoted(request: ActionRequest, instance: Instance) -> ActionRequest:
-    """The promotion that the plan of `request` would have had for an instance that is promoted already."""
+    """Return the promote request that the transition of `request` would have had for an instance that is already
+    promoted.
+    """
     node, resource = instance
     names, nodes = (request.meta[f"notify_promoted_{what}"].split() for what in ("resource", "uname"))
     named = {"notify_promote_resource": names[nodes.index(node)], "notify_promote_uname": node}
@@ -154,24 +172,24 @@ def _as_promoted(request: ActionRequest, instance: Instance) -> ActionRequest:
     )
 
 
-# What happens to a clone's instances without a result that says so, and yet the others are to be told.
+# Changes of clone instances that no operation result reports, and of which the other instances must still be notified:
 #
-# - They end with their node. While the fencing's own transition lasts, its graph tells the others. If the DC dies before that, or plans
-#   anew, the next plan knows nothing of the lost instances.
-# - Their node's manager dies while one is promoted or demoted, and the next one's probe finds it done.
-# - Their node counted as lost and returns, and nobody knows whom its instances follow.
+# - Instances are lost with their node. The transition that fences the node notifies the others. If the DC fails before
+#   that, or replans, the next transition knows nothing of the lost instances.
+# - The node's manager crashes during a promotion or demotion, and the next manager's probe finds it completed.
+# - A node that counted as lost returns, and nobody knows which promoted instance its instances follow.
 #
-# So the state keeps who lives of each clone with notify=true, and by which request that is known. What is then found to have happened is
-# owed to the others like something that was asked for.
+# So the state keeps the live instances of each clone with `notify=true`, and the request that showed each to be alive.
+# A change that is discovered later is then owed to the other instances like a requested operation.
 
-RUNS, RUNS_PROMOTED, RUNS_NOT = 0, 8, 7  # as a probe answers
-_TELLING = TOLD | {"monitor"}
+RUNS, RUNS_PROMOTED, RUNS_NOT = 0, 8, 7  # the OCF exit codes of a probe
+_TELLING = TOLD | {"monitor"}  # the operations whose result shows an instance's state
 
 
 class InstanceAlive(msgspec.Struct, frozen=True, array_like=True):
-    """The record that an instance of a clone is alive. `request` is the last operation that has shown it."""
+    """The record that an instance of a clone is alive."""
 
-    request: ActionRequest
+    request: ActionRequest  # the last operation that showed it to be alive
     is_promoted: bool
 
 
@@ -181,7 +199,10 @@ Lives = MutableMapping[Instance, InstanceAlive]
 def note_life(
     lives: Lives, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True
 ) -> None:
-    """An operation has ended. `introduces`: all members know the rule for instances that are found."""
+    """Update the live instances from a finished operation, and add the notifications for what a probe has discovered.
+
+    `introduces` says that all members know the rule for instances that a probe finds (`_introduce`).
+    """
     here, operation, rc = (request.node, request.resource), request.operation, result.rc
     if request.interval_ms or result.status != COMPLETE or operation not in _TELLING:
         return
@@ -202,7 +223,9 @@ def note_life(
 
 
 def _introduce(lives: Lives, owed: Owed, here: Instance) -> None:
-    """A probe has found an instance that nobody knew: it and the promoted ones may not have heard of each other."""
+    """Handle an unknown instance that a probe has found. It and the promoted instances may not have been notified of
+    each other.
+    """
     siblings = _siblings(lives, here)
     everybody = siblings | {here: lives[here]}
     for promoted in [each for each, life in everybody.items() if life.is_promoted]:
@@ -216,7 +239,9 @@ def _introduce(lives: Lives, owed: Owed, here: Instance) -> None:
 
 
 def lose_node(lives: Lives, owed: Owed, node: str) -> None:
-    """Nothing runs there any more, and nobody has stopped it."""
+    """Handle a node whose instances have ended without a stop operation. The remaining instances are owed a stop
+    notification.
+    """
     forget_node(owed, node)
     lost = {instance: lives.pop(instance) for instance in sorted(lives) if instance[0] == node}
     for instance, life in lost.items():
@@ -225,6 +250,7 @@ def lose_node(lives: Lives, owed: Owed, node: str) -> None:
 
 
 def _siblings(lives: Lives, instance: Instance) -> dict[Instance, InstanceAlive]:
+    """Return the other live instances of the same resource."""
     name = plain(instance[1])
     return {other: life for other, life in sorted(lives.items()) if other != instance and plain(other[1]) == name}
 
@@ -232,7 +258,10 @@ def _siblings(lives: Lives, instance: Instance) -> dict[Instance, InstanceAlive]
 def _as_asked(
     operation: str, instance: Instance, life: InstanceAlive, everybody: dict[Instance, InstanceAlive]
 ) -> ActionRequest:
-    """The request that there would have been. `everybody`: as they were before."""
+    """Return the request, with its notification variables, that would have existed if the operation had been requested.
+
+    `instances` has all instances of the resource as they were before the operation.
+    """
     was_promoted = everybody[instance].is_promoted
     promoted = [each for each, its in everybody.items() if its.is_promoted]
     unpromoted = [each for each, its in everybody.items() if not its.is_promoted]
@@ -256,7 +285,7 @@ def _as_asked(
 
 
 def _label(instance: Instance, request: ActionRequest) -> str:
-    """The instance with its number, as the plan of its last operation called it."""
+    """Return the instance's resource id with its number, as the transition of its last operation named it."""
     names, nodes = (
         request.meta.get(f"notify_{request.operation}_{what}", "").split() for what in ("resource", "uname")
     )

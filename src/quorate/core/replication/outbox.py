@@ -1,4 +1,9 @@
-"""What this node says in its view: entries wait until it holds the state, and the engine has room for them."""
+"""Sends and receives this node's messages for the replicated log.
+
+`Outbox` queues entries until this node is synced and the engine (the membership and messaging process) has room for
+them. `Envelopes` splits long messages and reassembles them. Each message is valid only in the view (agreed membership)
+that it was sent in.
+"""
 
 from __future__ import annotations
 
@@ -12,23 +17,23 @@ from quorate.model.engine import group
 from quorate.model.entries import Message, Part, Snapshot
 from quorate.model.ids import MILLISECOND, ViewId
 
-WAITING_MAX = 20_000  # entries kept until this node may send
+WAITING_MAX = 20_000  # the most entries that are queued until this node may send
 FLOW_TIMER = "replication-flow"
-FLOW_RETRY_NS = 20 * MILLISECOND  # before the engine is given more of what had to wait
-FULL = "too many entries wait"
-NO_ROOM = frozenset(
-    {FULL, "left", "overflow"}
-)  # causes of a loss after which the same, said again at once, would be lost again
+FLOW_RETRY_NS = 20 * MILLISECOND  # the delay before more queued entries are given to the engine
+FULL = "too many entries wait"  # the cause of an entry's loss when the queue is full
+# The causes of a loss after which an immediate retry would be lost too.
+NO_ROOM = frozenset({FULL, "left", "overflow"})
 
 
 class Outbox:
-    """Sends this node's messages in its view, and keeps the entries that must wait. `room` is how many bytes the engine still took when it
-    told last; 0: try again later."""
+    """Sends this node's messages in its view, and queues the entries that must wait."""
 
     def __init__(self, out: list[Output]) -> None:
-        self._out = out
-        self._courier = Envelopes()
+        self._out = out  # the replica's list of outputs, to which effects are appended
+        self._courier = Envelopes()  # splits and reassembles the messages
         self.waiting: list[entries.Entry] = []
+        # How many bytes the engine could still accept at its last report. 0 means try again later, and None means no
+        # report yet.
         self.room: int | None = None
 
     def send(self, view: ViewId, message: Message) -> None:
@@ -36,18 +41,18 @@ class Outbox:
 
     @property
     def is_free(self) -> bool:
-        """An entry need not wait for others, nor for the engine."""
+        """Whether an entry can be sent at once: no others are queued, and the engine has room."""
         return not self.waiting and self.room != 0
 
     def keep(self, entry: entries.Entry) -> list[Output]:
-        """Keep an entry until it can be sent. If too many wait, it is lost, and that is told."""
+        """Queue an entry until it can be sent. If the queue is full, return the event that reports the entry as lost."""
         if len(self.waiting) >= WAITING_MAX:
             return [ev.EntryLost(entry=entry, cause=FULL)]
         self.waiting.append(entry)
         return []
 
     def send_waiting(self, view: ViewId, now: int) -> None:
-        """Send the waiting entries in order: as many as the engine has room for, the rest a moment later."""
+        """Send the queued entries in order, as many as the engine has room for. Set a timer for the rest."""
         if self.room == 0:
             return
         sent = 0
@@ -59,13 +64,15 @@ class Outbox:
             self._out.append(fx.SetTimer(name=FLOW_TIMER, at=now + FLOW_RETRY_NS))
 
     def abandon(self) -> list[entries.Entry]:
-        """The view is over: entries that are lost with it. The others wait for the next."""
+        """Handle the end of the view, and return the entries that are lost with it. The others stay queued for the next
+        view.
+        """
         lost = [*self._courier.abandon(), *(entry for entry in self.waiting if entries.is_of_its_view(entry))]
         self.waiting = [entry for entry in self.waiting if not entries.is_of_its_view(entry)]
         return lost
 
     def lost(self, token: int) -> Message | None:
-        """The message whose submission the engine has lost."""
+        """Forget and return the message whose submission the engine has lost."""
         return self._courier.lost(token)
 
     def receive(self, event: group.Delivered, view: ViewId | None) -> Received:
@@ -78,35 +85,39 @@ def _submitted_bytes(output: Output) -> int:
     return 0
 
 
-# Messages of the log as the engine carries them: in envelopes, cut where they are long, with a token each.
-# Decided here: how a message is cut and put together again, and which of this node's messages are on their way. Not decided here: what a
-# message means, what follows from its loss. Bounds: a message of `MESSAGE_PARTS_MAX` parts; for each sender one message is being put
-# together.
+# The log's messages as the engine carries them: in envelopes, split into parts if they are long, each with a token that
+# identifies the submission.
+# The code below splits and reassembles messages, and tracks which of this node's messages are in flight. It does not
+# interpret a message or handle its loss. A message has at most `MESSAGE_PARTS_MAX` parts, and only one message per
+# sender is reassembled at a time.
 
-PART_BYTES = 48 * 1024  # an engine carries at least 60 KiB at once
+PART_BYTES = 48 * 1024  # every engine can carry at least 60 KiB in one message
 MESSAGE_PARTS_MAX = 1_400  # 64 MiB
 
 
 class Received(msgspec.Struct, frozen=True, kw_only=True):
-    """What one delivery brought. `message`: whole and meant for this view, else None. `void`: this node's own message,
-    delivered in a view for which it was not meant. `fault`: why it could not be read."""
+    """The result of one delivery by the engine."""
 
-    message: Message | None = None
-    void: Message | None = None
-    fault: str = ""
+    message: Message | None = None  # a complete message for this view, or None
+    void: Message | None = None  # this node's own message, if it was delivered in the wrong view
+    fault: str = ""  # why the payload could not be decoded
 
 
 class Envelopes:
+    """Encodes messages for the engine, tracks those in flight, and decodes and reassembles deliveries."""
+
     def __init__(self) -> None:
         self._next_token = 1
         self._next_number = 1
-        self._sent: dict[int, Message] = {}  # token -> message on its way; of a cut one the last part has its token
-        self._parts: dict[int, tuple[int, int, list[bytes]]] = {}  # sender -> message's number, count, data so far
+        # The messages in flight, by token. A split message is stored under the token of its last part.
+        self._sent: dict[int, Message] = {}
+        # The messages being reassembled, by sender: (message number, part count, data so far).
+        self._parts: dict[int, tuple[int, int, list[bytes]]] = {}
 
     def send(self, view: ViewId, message: Message) -> list[fx.ToEngine]:
-        """The submissions that carry the message, in order."""
+        """Return the submissions that carry the message, in order."""
         payload = entries.encode(view, message)
-        bulk = isinstance(message, Snapshot)  # all parts or none: they must keep their order
+        bulk = isinstance(message, Snapshot)  # set for all parts or none, because they must stay in order
         if len(payload) <= PART_BYTES:
             return [self._submit(message, payload, bulk)]
         number = self._next_number
@@ -125,11 +136,11 @@ class Envelopes:
         return fx.ToEngine(request=group.Submit(token=token, payload=payload, bulk=bulk))
 
     def lost(self, token: int) -> Message | None:
-        """The message (or part of one) whose submission was lost."""
+        """Forget and return the message, or message part, whose submission was lost."""
         return self._sent.pop(token, None)
 
     def abandon(self) -> list[entries.Entry]:
-        """The view is over: forget what is half here, and give back the entries that were on their way."""
+        """Handle the end of the view: discard the partly received messages, and return the entries that were in flight."""
         entries_sent = [message for message in self._sent.values() if isinstance(message, entries.ENTRY_TYPES)]
         self._sent = {}
         self._parts = {}
@@ -154,7 +165,7 @@ class Envelopes:
             self._parts[sender] = (part.message, part.count, [])
         current = self._parts.get(sender)
         if current is None or current[0] != part.message or len(current[2]) != part.number:
-            return Received()  # the rest of a message whose beginning was in another view
+            return Received()  # the rest of a message that began in another view
         current[2].append(part.data)
         if len(current[2]) < current[1]:
             return Received()

@@ -1,10 +1,11 @@
-"""Fencings that a device has confirmed and that had not happened: the node was still there, or it came back from the same boot.
+"""Tracks refuted fencings: a device reported success, but the node was still running or rejoined with the same boot id.
 
-The history keeps such a result with the reason `RAN_ON`; one that is true has none. So all members, and the next DC, know which device
-not to trust, until it has fenced the same node in truth.
+The fence history keeps such a result with the reason `RAN_ON`; a genuine success has no reason. All members, and the
+next DC, therefore know which device to distrust. The device is trusted again once it has really fenced the same node.
 
-What takes a node's disks away does not say that it is off at once: the node's watchdog sees that they are gone, within a minute or so, and
-resets it (`model/fencing/agents`). That it still runs then proves nothing.
+A device that only revokes a node's disk access does not claim that the node is off at once. The node's watchdog notices
+the missing disks within about a minute and resets the node (`model/fencing/agents`). A node that still runs right after
+such a fencing does not refute it.
 """
 
 from __future__ import annotations
@@ -28,17 +29,21 @@ def is_refuted(result: FenceResult | None) -> bool:
 
 
 def why_of(result: FenceResult) -> Said:
-    """The reason of a result, for people."""
+    """Return the reason of a fencing result as a message for the operator."""
     return say("reasons.ran-on") if is_refuted(result) else result.why
 
 
 def ends_at_once(cib: Cib, device: str) -> bool:
-    """Whether a node must be gone when this device has fenced it."""
+    """Return whether the node must be down as soon as this device reports a successful fencing."""
     return all(each.agent not in GUARDS for each in read_devices(cib) if each.id == device)
 
 
 def refute(state: ReplicatedState, node: str, boot_id: str) -> None:
-    """The node is here, in a boot that a device has declared to be over."""
+    """Mark the node's latest confirmed fencing as refuted, because the node is present in the boot that the device
+    declared dead.
+
+    Manual confirmations, and devices that only revoke disk access, are never refuted.
+    """
     for fence in reversed(state.fences.values()):
         result = fence.result
         if result is not None and result.confirmed and result.target == node and result.action != "on":
@@ -48,12 +53,16 @@ def refute(state: ReplicatedState, node: str, boot_id: str) -> None:
 
 
 def doubted_for(state: ReplicatedState, target: str) -> dict[str, str]:
-    """Devices whose word does not do for the target, and of whom they lied. A member hears what they say of it, and would contradict."""
+    """Return the devices whose success report is not enough for `target`, each with the node that it falsely reported
+    as off.
+
+    The result is empty if the target is online: a member sees the report about itself and would contradict it.
+    """
     return {} if state.presence(target) is Presence.ONLINE else liars(state)
 
 
 def liars(state: ReplicatedState) -> dict[str, str]:
-    """Device -> the node that it has last declared off in vain."""
+    """Return a map from each distrusted device to the last node that it falsely reported as off."""
     found: dict[str, str] = {}
     for fence in state.fences.values():
         result = fence.result

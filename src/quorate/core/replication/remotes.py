@@ -1,8 +1,12 @@
-"""What the log knows of remote and guest nodes: in which boot each was met, and that nothing of a former one runs any more.
+"""Tracks remote and guest nodes in the replicated state: the boot id of each, and that nothing from an earlier boot
+still runs.
 
-A connection that comes up tells the boot of its node (`ActionResult.output`). Where it is the same as before all that ran may still run:
-it is looked for, and the node keeps its attributes. After a live move of the connection nothing has to be looked for.
-A host that was cut off from the others may have started and stopped services there. When it is back, they are looked for, too.
+When a connection resource comes up, it reports the boot id of its node (`ActionResult.output`). If the boot id is
+unchanged, everything that ran there may still run: the resources are probed again, and the node keeps its attributes.
+No probe is needed after a live migration of the connection.
+
+A cluster node that was cut off from the others may have started and stopped resources on the remote nodes that it was
+connected to. When it rejoins, those nodes are probed again too.
 """
 
 from __future__ import annotations
@@ -22,14 +26,17 @@ _MEETING = frozenset({"start", "migrate_from", "monitor"})
 
 
 def meets(result: ActionResult) -> bool:
-    """Whether this is the end of an operation by which a connection has come up."""
+    """Return whether this is the result of an operation that brought a connection up."""
     is_good = result.rc == 0 and result.status == status.COMPLETE and not result.interval_ms
     return is_good and bool(result.output) and result.operation in _MEETING and is_connection(result)
 
 
 def meet(state: ReplicatedState, result: ActionResult, *, follows: bool) -> None:
-    """Record that the connection to a remote or guest node has come up, and in which boot of it. `follows`: all members know what was never
-    seen on a node."""
+    """Record that the connection to a remote or guest node is up, and the boot id that the node reported.
+
+    `tracks_unseen` is true if all members support the marks for resources that were never seen on a node
+    (`core/replication/unseen`).
+    """
     name, boot_id = result.resource, result.output
     record = state.record(name)
     is_same = record.boot_id == boot_id and settled_by(record.presence) is None
@@ -49,7 +56,10 @@ def meet(state: ReplicatedState, result: ActionResult, *, follows: bool) -> None
 
 
 def doubt_served(state: ReplicatedState, host: str) -> None:
-    """A member comes with its own history from another view, where it had these connections."""
+    """Probe again the remote nodes to which `host` may be connected.
+
+    This is called when `host` joins with its own resource history from another view (membership).
+    """
     for name in sorted(remote_names(state.cib)):
         connection = status.find_history(state.cib, host, name)
         if connection is not None and may_run(connection):
@@ -58,13 +68,18 @@ def doubt_served(state: ReplicatedState, host: str) -> None:
 
 
 def look_again(state: ReplicatedState, name: str) -> None:
+    """Clear the node's resource history, but not its fail counts, so that the scheduler probes it again."""
     clear_history(state.cib, HistoryCleared(request="", node=name, resource=None, failcounts=False))
 
 
 def part(state: ReplicatedState, result: ActionResult, *, awaits: bool) -> None:
-    """A connection was stopped. If no other node has it, the remote node is away, and its wish to leave is fulfilled. `awaits`: the wish
-    stands until the remote node answers again (`core/remotes/absent`), so that nobody tries in vain to connect. A guest node does not need
-    that: if the connection fails, its virtual machine is started again."""
+    """Record that a connection was stopped. Unless another node has the connection, the remote node is offline and its
+    shutdown request is cleared.
+
+    With `keeps_shutdown_request`, the request stays until the remote node answers again (`core/remotes/absent`), so
+    that no node makes futile attempts to connect. A guest node does not need this: if its connection fails, its virtual
+    machine is restarted.
+    """
     name, resources = result.resource, state.cib.section("resources")
     if not host_of(state.cib, name):
         if not awaits or resources is None or name not in connected_in(resources):
@@ -73,5 +88,5 @@ def part(state: ReplicatedState, result: ActionResult, *, awaits: bool) -> None:
 
 
 def parts(result: ActionResult) -> bool:
-    """Whether a connection was stopped."""
+    """Return whether this is the result of a successful stop of a connection."""
     return result.operation == "stop" and result.rc == 0 and result.status == status.COMPLETE and is_connection(result)

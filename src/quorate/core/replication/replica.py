@@ -1,6 +1,11 @@
-"""A replica in its view: what it holds, who else does, and what it says.
+"""The base class of a node's replica of the cluster state: what it holds, which members are in sync, and what it sends.
 
-Decided here: whether the view may change the configuration, and who is DC; when this node must leave and begin anew.
+This module decides whether the view may change the configuration, which node is DC, and when this node must leave the
+group and resynchronize.
+
+Terms: A *view* is an agreed membership. Each member opens a view with a *hello* message, and the view gets a number,
+its *epoch*. A *lineage* is the epoch of a view that may change the configuration; when partitions merge, the
+configuration with the higher lineage wins. The *electorate* is the set of nodes that vote.
 """
 
 from __future__ import annotations
@@ -29,15 +34,17 @@ from .state import ReplicatedState
 
 
 class Phase(enum.Enum):
+    """How far this node has come in synchronizing with the current view."""
+
     NO_VIEW = "no-view"
-    HELLO = "hello"
-    STATE = "state"
-    SAVING = "saving"
+    HELLO = "hello"  # Collecting the members' hellos.
+    STATE = "state"  # Waiting for the snapshot of the view's starting state.
+    SAVING = "saving"  # Writing the starting state to disk.
     SYNCED = "synced"
 
 
 class Identity(msgspec.Struct, frozen=True, kw_only=True):
-    """Who this replica is. `nodes`: name and id of every configured node, in the order of the configuration."""
+    """The identity of this replica's node and manager process."""
 
     node: str
     node_id: int
@@ -45,11 +52,13 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
     incarnation: int
     feature_set: str
     settings_digest: str
-    nodes: tuple[tuple[str, int], ...]
+    nodes: tuple[tuple[str, int], ...]  # The name and id of every configured node, in configuration order.
 
 
 class Replica:
-    """What both jobs of a replica need: to begin a view (`machine`), and to apply and commit its entries (`entry_log`)."""
+    """The state and helpers that the two jobs of a replica share: starting a view (`machine`), and applying and
+    committing its entries (`entry_log`).
+    """
 
     last_dc: str | None = None
 
@@ -65,50 +74,56 @@ class Replica:
         self._electorate = electorate
         self.state = state
         self._running = running
-        self.agrees = False  # on settings: a release that cannot does not say so in its hello
-        self.proposal: Callable[[], Agreed | None] = lambda: (
-            None
-        )  # what this node's file says of them, if it is something else
-        self.file: Agreed | None = None  # of this node, as it was at the start
-        self.counts: Counts = ()  # by the files, of everybody met since the cluster software was started
-        self.strangers: dict[str, Hello] = {}  # members of this view whose state is another cluster's
-        self.outdated: dict[str, Hello] = {}  # members of this view whose release is too old for the configuration
-        self.is_outcast = False  # this node was one of them since its cluster software was started
+        # Whether this node takes part in agreeing on cluster-wide settings. If not, its hello omits them.
+        self.agrees = False
+        # Returns the cluster-wide settings in this node's file, if they differ from the agreed ones.
+        self.proposal: Callable[[], Agreed | None] = lambda: None
+        self.file: Agreed | None = None  # The settings in this node's file at startup.
+        # The vote configuration in the file of each node met since the cluster software was started.
+        self.counts: Counts = ()
+        self.strangers: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
+        # Members of this view whose release is too old for the configuration.
+        self.outdated: dict[str, Hello] = {}
+        # This node has been one of the `foreign_members` since its cluster software was started.
+        self.is_outcast = False
         self.serves: Callable[[], bool] = lambda: True
-        self.active: Callable[[], tuple[str, ...]] = lambda: ()  # resources that may run on this node
-        self.promises = b""  # this node's table of self-fencing promises, for its hello
-        self.may_be_overtaken = False  # these two as in its hello
+        # Returns the resources that may be running on this node.
+        self.active: Callable[[], tuple[str, ...]] = lambda: ()
+        self.promises = b""  # This node's table of self-fencing promises, for its hello.
+        self.may_be_overtaken = False  # This field and the next are sent in the hello; see `Hello`.
         self.continuity_ms = 0
         self._agreed: Agreed | None = None
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
         self.lineage_reached = False
-        self._lineage_due = False  # reached by the few who are left: it begins with their first change
-        self.seen_all = False  # this node, since its cluster software was started
-        self.view_seen_all = False  # some member of this view
+        self._lineage_due = False  # The remaining minority may write; the lineage begins with its first change.
+        self.seen_all = False  # This node has seen all nodes since its cluster software was started.
+        self.view_seen_all = False  # Some member of this view has seen all nodes.
         self.dc: str | None = None
-        self.has_state = False  # synced at least once in this incarnation
+        self.has_state = False  # This manager process has been in sync at least once.
         self._hellos: dict[str, Hello] = {}
-        self._without: frozenset[int] = frozenset()
+        self._without: frozenset[int] = frozenset()  # The ids of members that the view started without.
         self._plan: SyncPlan | None = None
         self._synced: dict[str, Hello] = {}
-        self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # while the snapshot is awaited
+        self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # Messages that arrive before the snapshot.
         self._commits = Commits()
-        self._sync_key: int | None = None  # of the write that makes the view's starting state durable
+        # The key of the disk write that makes the view's starting state durable.
+        self._sync_key: int | None = None
         self._now = 0
-        self._heard_at = 0  # ns of the last thing that any member said
+        self._heard_at = 0  # When the last message from any member arrived, in ns.
         self._acks = Acknowledgements()
         self._check: tuple[int, str] = (0, "")
-        self._out: list[Output] = []  # the parts that follow have it too, and keep the order
+        self._out: list[Output] = []  # Shared with `_outbox` and `_saving`, so that all outputs stay in order.
         self._outbox = Outbox(self._out)
         self._saving = Saving(state, promised, self._out)
-        self._settings_at = 0  # where the last change of the cluster's settings stands in this view; 0: before it
-        self.changes = 0  # grows whenever members, presences, the phase or the DC may have changed
+        # The log index of the last settings change in this view; 0 if it was before the view.
+        self._settings_at = 0
+        self.changes = 0  # Incremented whenever the members, presences, phase or DC may have changed.
 
     @property
     def electorate(self) -> Electorate:
-        """Who votes, by the configuration that this node has applied."""
+        """The voting nodes, according to the configuration that this node has applied."""
         return electorate_in(self.state.cib, self._electorate)
 
     @property
@@ -124,27 +139,29 @@ class Replica:
         return self._hellos
 
     def older_than(self, rules: int) -> tuple[str, ...]:
-        """Members whose release does not know these rules of the log."""
+        """Return the members whose release does not support version `rules` of the log rules."""
         return tuple(name for name, hello in sorted(self._hellos.items()) if hello.rules < rules)
 
     @property
     def writable(self) -> bool:
-        """The epoch is lineage: configuration entries can be committed."""
+        """Whether configuration entries can be committed: this node is in sync, and the view's epoch may be the
+        lineage.
+        """
         return self.is_synced and self.lineage_reached
 
     @property
     def plan(self) -> SyncPlan | None:
-        """How this view came to its starting state, once this node has that state."""
+        """The plan by which this view got its starting state, or None until this node has that state."""
         return self._plan if self.phase in (Phase.SAVING, Phase.SYNCED) else None
 
     @property
     def is_lineage_due(self) -> bool:
-        """Whether this view has no majority of the nodes, and its next change would open a lineage."""
+        """Whether this view lacks a majority of the nodes, and its next change would begin a lineage."""
         return self._lineage_due
 
     @property
     def durable_lineage(self) -> int:
-        """The lineage of this node's configuration if the disk certainly has it, else 0."""
+        """The lineage of this node's configuration if it is certainly on disk, otherwise 0."""
         return 0 if self._saving.disk.is_busy else self.state.position.lineage
 
     @property
@@ -158,53 +175,60 @@ class Replica:
 
     @property
     def committed(self) -> int:
+        """The index of the last committed entry of this view."""
         return self._commits.committed
 
     def all_have(self, index: int) -> bool:
-        """Whether every synced member has said that it received that entry of this view."""
+        """Return whether every synced member has acknowledged entry `index` of this view."""
         return self._commits.all_have(self._synced, index)
 
     def is_everywhere(self, index: int) -> bool:
-        """Every synced member has applied the entry of this number."""
+        """Return whether this node is in sync and every synced member has applied entry `index`."""
         return self.is_synced and self.all_have(index)
 
     def is_committed(self, request: str) -> bool:
-        """Nothing that was applied for this request in this view waits for commitment."""
+        """Return whether this node is in sync and every entry applied for the request in this view is committed."""
         return self.is_synced and not self._commits.awaits(request)
 
     @property
     def configuration_stands(self) -> bool:
-        """Whether every change of the configuration that this node has applied is committed."""
+        """Whether every configuration change that this node has applied is committed."""
         return self.writable and not self._commits.awaits_configuration
 
     @property
     def settings_stand(self) -> bool:
-        """The cluster's settings, as this node has applied them, cannot be undone any more."""
+        """Whether the cluster-wide settings that this node has applied can no longer be rolled back."""
         return self.writable and self.committed >= self._settings_at
 
     @property
     def settings_everywhere(self) -> bool:
-        """Every member has applied them."""
+        """Whether the cluster-wide settings are committed and every member has applied them."""
         members = len(self.view.members) - len(self._without) if self.view is not None else 0
         return self.settings_stand and len(self._synced) == members and self.is_everywhere(self._settings_at)
 
     @property
     def differing(self) -> Counts:
-        """Who counts by which file, if nothing was agreed and they differ in it."""
+        """The vote configuration in each node's file, if no settings were agreed and the files differ; otherwise empty."""
         if self._plan is None or agreed_in(self.state.cib) is not None:
             return ()
         return differing(self.counts, self._hellos, self.state.presences)
 
     def is_stable(self) -> bool:
-        """Nothing of this view waits for commitment."""
+        """Return whether this node is in sync, all entries of this view are committed, and none is waiting to be sent."""
         return self.is_synced and self.committed == self.index and not self._outbox.waiting
 
     def _maybe_lineage(self) -> None:
-        """May this view change the configuration? A majority's epoch becomes the lineage at once: it overlaps with every
-        other majority. That of the few who are left (the absent are settled) begins with their first change: the absent
-        may come back without them, as a majority that changes the configuration, and to have been there alone must not
-        outrank that. What was never committed and is served now counts as a change; what was forced stays a fork, and is
-        named as one, until the lineage begins."""
+        """Decide whether this view may change the configuration, and when its lineage begins.
+
+        The epoch of a majority becomes the lineage at once, because a majority overlaps every other majority.
+
+        A minority may write if every absent node is known to write no more (fenced, expired or shut down). Its lineage
+        begins only with its first change. The absent nodes may come back without it and change the configuration as a
+        majority, and a minority that merely ran alone must not outrank that.
+
+        A starting state with uncommitted changes counts as a change. A forced write remains a fork, and is reported as
+        one, until the lineage begins.
+        """
         if self.lineage_reached or self.view is None or self._plan is None:
             return
         is_majority = self.electorate.has_majority(tuple(self._synced))
@@ -221,14 +245,19 @@ class Replica:
         self._saving.dirty = False
         self.state.forked = ""
         self.state.position = Position(self.epoch, index)
-        if index == 0:  # otherwise the record of the change says it
+        if index == 0:  # Otherwise the change's journal record carries the new lineage.
             self._saving.lineage_begins(self.epoch, self._now)
 
     def _all_absent_settled(self) -> bool:
-        """A node in its grace is up: its disk counts when its manager is back, its absence when it is fenced."""
+        """Return whether every voting node is either in sync or known to write no more.
+
+        A node in its manager grace period is still up. Its disk counts once its manager is back, and its absence counts
+        once it is fenced.
+        """
         return all(name in self._synced or writes_no_more(self.state.presence(name)) for name in self.electorate.names)
 
     def _maybe_dc(self) -> None:
+        """Pick the DC once all members are in sync, or a majority that includes the previous DC, if there was one."""
         if self.dc is not None or self.view is None or self._plan is None:
             return
         everyone = len(self._synced) == len(self.view.members) - len(self._without)
@@ -239,7 +268,9 @@ class Replica:
             self.dc = pick_dc(self._synced, previous)
 
     def _abandon_view(self) -> None:
-        """What was not committed in the old view is void; the entries' submitters derive them anew."""
+        """Reset the state of the current view. Its uncommitted entries are void, and their submitters derive them
+        again.
+        """
         self.changes += 1
         if self._commits.awaits_configuration:
             self._saving.dirty = True
@@ -265,7 +296,7 @@ class Replica:
             self._out.append(ev.EntryLost(entry=entry, cause="view changed"))
 
     def _leave(self, cause: str) -> None:
-        """Leave the group and join it again: a full synchronisation follows."""
+        """Leave the group and rejoin it, which forces a full synchronization."""
         self._abandon_view()
         self.view = None
         self.phase = Phase.NO_VIEW

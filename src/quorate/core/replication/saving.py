@@ -1,7 +1,14 @@
-"""What this replica has on its disk, and what is written there.
+"""Decides what a replica writes to its disk, tracks the writes in flight, and saves a configuration that loses a merge.
 
-Decided here: when a change is a record of the journal and when a new generation begins, when the disk is told of what is not the
-cluster's (`dirty`, a fork), and of what runs on nodes that have left: nobody else may know of it when all start again.
+The configuration is stored as a *generation* (a full copy) plus a journal of later changes. This module decides:
+
+* when a change is appended to the journal, and when a new generation is written;
+* when the disk records that its contents are not the cluster's: uncommitted changes (`dirty`), or a *fork* (a
+  configuration that has diverged);
+* when the disk records the *holders*, the nodes that left the cluster with resources still running. After a restart of
+  the whole cluster there may be no other record of them.
+
+An *epoch* numbers a view (an agreed membership). A *lineage* is the epoch of a view that may change the configuration.
 """
 
 from __future__ import annotations
@@ -31,31 +38,32 @@ JOURNAL_BYTES_MAX = 4 * 1024 * 1024
 
 
 class Saving:
-    """Decides what this replica writes to its disk. `promised` is the newest epoch that this node has taken part in. `dirty`: it has
-    applied configuration entries that were never committed, or forced ones."""
+    """Decides what this replica writes to its disk."""
 
     def __init__(self, state: ReplicatedState, promised: int, out: list[Output]) -> None:
         self._state = state
         self._out = out
-        self.promised = promised
-        self.dirty = False
+        self.promised = promised  # The newest epoch that this node has taken part in.
+        self.dirty = False  # This node has applied configuration entries that were forced or never committed.
         self.disk = DiskWrites()
-        self.marked = (False, "")  # what the disk knows of `dirty` and of the fork
-        self._holders: dict[str, str] = {}  # as the disk knows them
+        self.marked = (False, "")  # `dirty` and the name of the fork, as last written to disk.
+        self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
         self._digest = ""
         self._position = state.position
-        self._journal_bytes = 0  # since the last generation
-        self._presences_seen = -1  # the replica's `changes` when it was last looked who holds something
+        self._journal_bytes = 0  # Bytes appended since the last generation.
+        self._presences_seen = -1  # The replica's `changes` counter when the holders were last checked.
 
     def recall(self, *, dirty: bool, forked: str) -> dict[str, str]:
-        """What the disk says. Gives the nodes that left while something ran on them, with their boot ids."""
+        """Restore the flags that were read from disk. Return the nodes that left with resources running, with their
+        boot ids.
+        """
         self.dirty, self._state.forked = dirty, forked
         self.marked = (dirty, forked)
         self._holders = holders(self._state.cib)
         return self._holders
 
     def is_holder(self, node: str, boot_id: str) -> bool:
-        """Whether the disk has that this node left in this boot while services ran on it."""
+        """Return whether the disk records that the node left in this boot with resources running."""
         return self._holders.get(node) == boot_id
 
     def _key(self, now: int) -> int:
@@ -64,11 +72,16 @@ class Saving:
         return key
 
     def forget(self) -> None:
-        """What is on the disk is not the cluster's: the next start of a view writes all."""
+        """Note that the disk does not hold the cluster's configuration, so that the next view start writes a full
+        generation.
+        """
         self._digest = ""
 
     def start(self, now: int, *, goes_on: bool) -> int:
-        """The starting state of a view; the key by which the disk answers. `goes_on`: entries follow at once, and go to the journal."""
+        """Save the starting state of a view, and return the key with which the disk will acknowledge the write.
+
+        `entries_follow` is true if entries are applied right afterwards and go to the journal.
+        """
         state = self._state
         key = self._key(now)
         digest = state.cib.config_digest()
@@ -85,7 +98,7 @@ class Saving:
         return fx.SaveState(key=key, promised=self.promised, position=state.position, cib=cib, lineages=state.lineages)
 
     def journal(self, index: int, entry: entries.Change, now: int) -> None:
-        """A change of the configuration, which was applied as entry `index` of the view."""
+        """Save a configuration change that was applied as entry `index` of the view."""
         state, key = self._state, self._key(now)
         if not self.disk.has_records:
             self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
@@ -97,7 +110,7 @@ class Saving:
         self._journal_bytes += len(record)
         if entry.repeats_itself and self._journal_bytes <= JOURNAL_BYTES_MAX:
             self._out.append(fx.AppendJournal(key=key, records=((state.position, record),)))
-        else:  # a new generation: also so that the journal, and the next start, stay short
+        else:  # Write a new generation. This also keeps the journal, and the next startup, short.
             self._journal_bytes = 0
             change = entries.encode_change(msgspec.structs.replace(entry, xml=None))
             self._out.append(msgspec.structs.replace(self._generation(key, state.cib.copy()), change=change))
@@ -109,12 +122,15 @@ class Saving:
         )
 
     def lineage_begins(self, epoch: int, now: int) -> None:
-        """Write to the disk that a new lineage begins. There is no change whose record would say it."""
+        """Write to disk that a new lineage begins, when there is no change whose journal record would say so."""
         self._position = self._state.position
         self._out.append(self._promise(self._key(now), epoch))
 
     def mark(self, now: int) -> None:
-        """The disk must know what is not the cluster's: before it is written, and no longer than it is so."""
+        """Write `dirty` and the name of the fork to disk if they have changed.
+
+        A mark must reach the disk before the data that it describes, and must not stay once it no longer applies.
+        """
         if self.marked == (self.dirty, self._state.forked):
             return
         saves = any(isinstance(effect, (fx.SaveState, fx.SavePromise)) for effect in self._out)
@@ -123,7 +139,10 @@ class Saving:
         self._out.insert(0 if worse and not saves else len(self._out), mark)
 
     def keep_holders(self, changes: int, now: int) -> None:
-        """What a node that left still holds is known to nobody but the others: all of them, and their next managers."""
+        """Save the holders if they have changed.
+
+        Only the remaining nodes know what a departed node still runs, so all of them store it for their next managers.
+        """
         if self._presences_seen == changes:
             return
         self._presences_seen = changes
@@ -136,8 +155,11 @@ class Saving:
         self._out.append(self._generation(self._key(now), cib))
 
     def leaves(self, node: str, changes: int, now: int) -> None:
-        """Save which unmanaged resources run on, when this node has been let go. What runs here unmanaged only its own disk knows, if it is
-        the last. The others may leave after it in the same way, and this one be the first to return."""
+        """Save which unmanaged resources keep running, once the DC has allowed this node to leave.
+
+        If this node is the last to leave, only its own disk knows what still runs here. The other nodes may also leave
+        after it in the same way, and this node may be the first to return, so their resources are saved too.
+        """
         state = self._state
         cib = state.cib.copy()
         for name, resources in sorted(
@@ -158,24 +180,27 @@ class Saving:
         self._presences_seen = changes
 
 
-# What this node's disk has been given and has not answered: how far the view's entries are durable, and a disk that hangs.
+# Disk writes in flight: how far the view's entries are durable, and whether the disk hangs.
 
-DISK_DEADLINE_NS = 30 * SECOND  # a write that takes longer will not come back
+DISK_DEADLINE_NS = 30 * SECOND  # A write that takes longer counts as hung.
 DISK_TIMER = "replication-disk"
 
 
 class DiskWrites:
-    """Keys tell the disk's answers apart. What is returned beside a result is for the driver."""
+    """Tracks the disk writes in flight, each identified by a key.
+
+    The caller passes the timers and reports that the methods return on to the driver, which executes effects.
+    """
 
     def __init__(self) -> None:
         self._next_key = 1
-        self._since: dict[int, int] = {}  # every write under way: key -> ns since when, oldest first
-        self._records: dict[int, int] = {}  # journal records of this view under way: key -> the entry's index
-        self._doubted = 0  # key of a write that was late when last looked at
-        self._shortage = ""  # of room, as last told
+        self._since: dict[int, int] = {}  # Every write in flight, oldest first: key -> start time in ns.
+        self._records: dict[int, int] = {}  # This view's journal records in flight: key -> entry index.
+        self._doubted = 0  # The key of the write that was overdue at the last check.
+        self._shortage = ""  # The last reported low-space message.
 
     def begin(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
-        """The key of a write that is given to the disk now."""
+        """Register a write that is issued now. Return its key, and the deadline timer if no other write is in flight."""
         key = self._next_key
         self._next_key += 1
         timer = () if self._since else (fx.SetTimer(name=DISK_TIMER, at=now + DISK_DEADLINE_NS),)
@@ -187,7 +212,7 @@ class DiskWrites:
         self._records[key] = index
 
     def end(self, key: int) -> bool:
-        """The disk has answered. Whether this was a record of this view."""
+        """Note that a write has completed. Return whether it was a journal record of this view."""
         self._since.pop(key, None)
         return self._records.pop(key, None) is not None
 
@@ -203,17 +228,19 @@ class DiskWrites:
         return bool(self._records)
 
     def durable(self, index: int) -> int:
-        """The last entry up to `index` that is on disk with all before it."""
+        """Return the highest index, at most `index`, up to which all entries are on disk."""
         return min(self._records.values()) - 1 if self._records else index
 
     @property
     def is_short(self) -> bool:
-        """Whether the disk is short of room, by the last report."""
+        """Whether the disk was low on space at the last report."""
         return bool(self._shortage)
 
     def note_shortage(self, text: str) -> tuple[fx.Report, ...]:
-        """Note whether the disk is short of room, and report a change. `text` says how little room there is, and is empty when there is
-        enough."""
+        """Note whether the disk is low on space, and return a report if that has changed.
+
+        `text` says how little space is left. It is empty if there is enough.
+        """
         if text == self._shortage:
             return ()
         self._shortage = text
@@ -221,20 +248,23 @@ class DiskWrites:
         return (fx.Report(severity=severity, code=code, fields={"text": text}),)
 
     def watch(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
-        """Check at DISK_TIMER whether the disk hangs. Returns the seconds for which the oldest write has had no answer (0 while one may
-        still come), and the timer to set."""
+        """Check whether the disk hangs; called when `DISK_TIMER` fires.
+
+        Return the seconds for which the oldest write has been outstanding (0 while it may still complete), and the
+        timer to set.
+        """
         key, oldest = next(iter(self._since.items()), (0, now))
         if not key:
             return 0, ()
         if now < oldest + DISK_DEADLINE_NS:
             return 0, (fx.SetTimer(name=DISK_TIMER, at=oldest + DISK_DEADLINE_NS),)
-        if self._doubted != key:  # after a pause of this process the answer may stand behind this timer
+        if self._doubted != key:  # If this process was paused, the completion may be queued behind this timer.
             self._doubted = key
             return 0, (fx.SetTimer(name=DISK_TIMER, at=now + SECOND),)
         return (now - oldest) // SECOND, ()
 
 
-# What a node had and the cluster did not choose is saved as a fork, and reported.
+# A local configuration that the cluster did not choose is saved as a fork, and reported.
 
 
 def version_of(cib: Cib) -> tuple[int, int, int]:
@@ -243,22 +273,27 @@ def version_of(cib: Cib) -> tuple[int, int, int]:
 
 
 def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, source: str) -> list[fx.Effect]:
-    """The effects that save and report this node's configuration before `winner`, the state of the node `source`, takes the place of
-    `mine`. `dirty`: `mine` holds changes that were never committed. There are none where both have the same configuration; nothing is kept
-    where the winner has all changes of `mine`."""
+    """Return the effects that save and report this node's configuration before `winner` replaces `mine`.
+
+    `winner` is the state of the node `source`. `dirty` is true if `mine` holds changes that were never committed.
+
+    There are no effects if both have the same configuration. No fork is saved if the winner has all changes of `mine`.
+    """
     digest = mine.cib.config_digest()
     if digest == winner.cib.config_digest():
         return []
     if mine.position == Position(0, 0) and not dirty:
-        return []  # a configuration that nobody has ever changed
+        return []  # This configuration has never been changed.
     has_all = None if mine.forked else includes(winner.lineages, mine.lineages)
     if has_all:
         return [_report("info", "configuration-behind", mine, winner, kept_as="", source=source)]
     behind = has_all is None and mine.position < winner.position and not dirty and not mine.forked and not winner.forked
-    name = f"fork-{mine.position.lineage}-{mine.position.index}-{digest[:8]}"  # two forks may have come equally far
+    # The digest tells apart two forks with the same position.
+    name = f"fork-{mine.position.lineage}-{mine.position.index}-{digest[:8]}"
     severity, code = ("info", "configuration-behind") if behind else ("warning", "configuration-lost")
     base = parted_at(mine.lineages, winner.lineages)
-    # the one change that was under way when the view ended: nobody was told that it is done
+    # Losing only the one change that was in flight when the view ended does not count: no client was told that it had
+    # succeeded.
     was_promised = not dirty or bool(mine.forked) or base is None or changes_since(mine.lineages, base) > 1
     lost = not behind and was_promised and _as_read(mine.cib) != _as_read(winner.cib)
     return [
@@ -268,7 +303,7 @@ def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, so
 
 
 def _as_read(cib: Cib) -> bytes:
-    """What people have configured: without the cluster's own sets."""
+    """Return the XML of what users have configured, without the cluster's internal property sets."""
     with own_sets_aside(cib):
         text: bytes = etree.tostring(cib.configuration)
     return text

@@ -1,8 +1,10 @@
-"""The replicated state: what every synced member holds alike, and its encoding for a snapshot.
+"""The replicated state, which is identical on all synced members, and its encoding as a snapshot.
 
-Decided here: nothing; this is the value that `apply` changes and everybody else reads. The CIB document carries the
-configuration (durable, see the rules of the log) and the status section (volatile); beside it stand what Pacemaker's
-format has no place for: boot ids and presence of nodes, pending actions, fencing, fates of requests.
+This module makes no decisions. `apply` changes the state, and all other code only reads it.
+
+The CIB holds the configuration (durable; see the rules of the log) and the status section (volatile). The other fields
+hold what Pacemaker's format has no place for: the boot ids and presence of nodes, pending actions, fencing, and the
+outcomes of client requests (`fates`).
 """
 
 from __future__ import annotations
@@ -25,14 +27,15 @@ from quorate.model.words import in_words
 
 from .notices import Instance, InstanceAlive, Notice
 
-LOCAL_ATTRIBUTES = ("have-quorum", "dc-uuid")  # written by each node for its readers, not replicated
-FATE_CHARACTERS_MAX = 2_000  # of its message, which may quote what was refused
-FATES_MAX = 2_000  # requests whose fate is remembered; older ones answer "not known"
-FENCES_MAX = 500  # finished fencing actions kept as history
+# Each node writes these for its own clients; they are not replicated.
+LOCAL_ATTRIBUTES = ("have-quorum", "dc-uuid")
+FATE_CHARACTERS_MAX = 2_000  # The length limit of an outcome's message, which may quote the rejected input.
+FATES_MAX = 2_000  # The number of request outcomes that are kept; older requests are reported as "not known".
+FENCES_MAX = 500  # The number of finished fencing actions that are kept as history.
 
 
 class NodeRecord(msgspec.Struct, kw_only=True):
-    """What is known of one node. `leaving`: its shutdown is committed and the DC has let it go."""
+    """What the cluster knows about one node."""
 
     name: str
     id: int
@@ -40,13 +43,15 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     boot_id: str = ""
     incarnation: int = 0
     feature_set: str = ""
-    leaving: bool = False
-    word: str = ""  # an operator's about taking it over, for this loss of it: "now" | "no"
-    losses: int = 0  # how often it was lost: which loss an answer is about
+    leaving: bool = False  # Its shutdown is committed, and the DC has allowed it to leave.
+    word: str = ""  # The operator's failover decision for the current loss of the node: "now", "no" or "".
+    losses: int = 0  # How often it was lost. This identifies the loss that a decision refers to.
 
 
 class FenceState(msgspec.Struct, kw_only=True):
-    """One fencing request and what came of it. `void`: never begun, or settled by a newer boot id."""
+    """One fencing request and its result. A `void` result means that it never began, or that a newer boot id made it
+    unnecessary.
+    """
 
     request: entries.FenceRequest
     result: entries.FenceResult | None = None
@@ -60,17 +65,22 @@ _Coded = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.F
 
 
 def coded_by(later: int, entry: _Coded) -> _Coded:
-    """The entry in the form in which all members keep it that know the log's rules up to `later`: else the replicas would differ."""
+    """Return the entry in the form that is stored when all members support the log rules up to version `rules`.
+
+    Fields that an older member would drop are removed, because the replicas would otherwise differ.
+    """
     return entry if later >= entries.SAID_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
 
 
 def result_by(later: int, result: entries.FenceResult) -> entries.FenceResult:
-    """The result of a fencing in the form in which all members keep it, as with `coded_by`."""
+    """Return a fencing result in the form that all members store; see `entry_for_rules`."""
     known = result if later >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
     return coded_by(later, known)
 
 
 class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
+    """A `NodeRecord` as it is encoded in a snapshot."""
+
     name: str
     id: int
     presence: str
@@ -80,10 +90,13 @@ class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
     leaving: bool
     word: str = ""
     losses: int = 0
-    holds: bool = False  # `presence` is then "left" for those who know no other
+    # The presence is `HOLDING`. `presence` is then "left", for releases that do not know that value.
+    holds: bool = False
 
 
 class _StateRow(msgspec.Struct, frozen=True, array_like=True):
+    """A `ReplicatedState` as it is encoded in a snapshot."""
+
     cib: bytes
     nodes: tuple[_NodeRow, ...]
     fences: tuple[tuple[entries.FenceRequest, entries.FenceResult | None], ...]
@@ -100,22 +113,23 @@ _decoder: msgspec.msgpack.Decoder[_StateRow] = msgspec.msgpack.Decoder(_StateRow
 
 
 class ReplicatedState(msgspec.Struct, kw_only=True):
-    """The state that all synced members hold alike. `position` is how far the configuration is; `lineages` is what it has behind it.
-    `forked` names the fork by an operator's forced write, and is "" if there is none."""
+    """The state that is identical on all synced members."""
 
     cib: Cib
+    # The version of the configuration in the log.
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))
     nodes: dict[str, NodeRecord] = msgspec.field(default_factory=dict)
     fences: OrderedDict[str, FenceState] = msgspec.field(default_factory=OrderedDict)
+    # Actions in flight, by key.
     pending: dict[str, entries.ActionRequest] = msgspec.field(default_factory=dict)
+    # Request id -> (return code, message).
     fates: OrderedDict[str, tuple[int, str]] = msgspec.field(default_factory=OrderedDict)
-    forked: str = ""
-    owed: dict[Instance, Notice] = msgspec.field(
-        default_factory=dict
-    )  # of whose last operation others have not been told
-    lives: dict[Instance, InstanceAlive] = msgspec.field(
-        default_factory=dict
-    )  # of whose end others would have to be told
+    forked: str = ""  # The name of the fork that an operator's forced write created; "" if there is none.
+    # Clone instances whose last operation other instances have not been notified of yet.
+    owed: dict[Instance, Notice] = msgspec.field(default_factory=dict)
+    # Clone instances whose loss other instances would have to be notified of.
+    lives: dict[Instance, InstanceAlive] = msgspec.field(default_factory=dict)
+    # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
     lineages: Reaches = ()
 
     @property
@@ -128,7 +142,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
 
     @property
     def fenced(self) -> tuple[tuple[str, str], ...]:
-        """(node, boot id) of those that are off by a device's or a person's word."""
+        """The (node, boot id) pairs that a fence device or an operator has confirmed to be off."""
         return tuple(
             (name, record.boot_id)
             for name, record in sorted(self.nodes.items())
@@ -137,7 +151,9 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
 
     @property
     def being_fenced(self) -> frozenset[str]:
-        """Nodes that an open request is to switch off as they are. One for a former boot comes to its own end."""
+        """The nodes whose current boot is the target of an open off or reboot request. Requests for an earlier boot do
+        not count.
+        """
         requests = (fence.request for fence in self.fences.values() if fence.is_open)
         boots = self.boot_ids
         return frozenset(
@@ -145,7 +161,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         )
 
     def record(self, name: str) -> NodeRecord:
-        """The record of a node, made if it was never heard of (remote nodes and removed ones have id 0)."""
+        """Return the record of a node, and create it if the node is unknown. Remote nodes and removed nodes have id 0."""
         found = self.nodes.get(name)
         if found is None:
             found = self.nodes[name] = NodeRecord(name=name, id=0)
@@ -156,14 +172,16 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         return Presence.UNSEEN if found is None else found.presence
 
     def adopt(self, other: ReplicatedState) -> None:
-        """Become what `other` is, and stay the object that others hold a reference to."""
+        """Replace the contents with those of `other` in place, so that references to this object stay valid."""
         self.cib, self.position, self.forked = other.cib, other.position, other.forked
         self.lineages = other.lineages
         self.nodes, self.fences = other.nodes, other.fences
         self.pending, self.fates, self.owed, self.lives = other.pending, other.fates, other.owed, other.lives
 
     def remember_fate(self, request: str, rc: int, message: Said) -> None:
-        """Remember how a request has ended. The message is kept in words, so that members of other releases keep the same."""
+        """Record the outcome of a request. The message is stored as plain text, so that members of other releases store
+        the same value.
+        """
         if not request:
             return
         self.fates[request] = (rc, without_middle(in_words(message), FATE_CHARACTERS_MAX))
@@ -171,7 +189,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
             self.fates.popitem(last=False)
 
     def trim_fences(self) -> None:
-        """Forget the oldest finished fencing actions beyond the bound; open ones are never forgotten."""
+        """Drop the oldest finished fencing actions beyond `FENCES_MAX`. Open ones are never dropped."""
         excess = len(self.fences) - FENCES_MAX
         if excess <= 0:
             return
@@ -179,7 +197,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
             del self.fences[key]
 
     def encode(self) -> bytes:
-        """The whole state but its position. Equal states have equal encodings."""
+        """Encode the whole state except its position. Equal states have equal encodings."""
         return _encoder.encode(
             _StateRow(
                 cib=self._cib_bytes(),
@@ -209,8 +227,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         )
 
     def _cib_bytes(self) -> bytes:
-        """The document without the root attributes that are each node's own view of the moment (see
-        `LOCAL_ATTRIBUTES`)."""
+        """Serialize the CIB without the root attributes that are local to each node (`LOCAL_ATTRIBUTES`)."""
         root = self.cib.root
         local = {name: value for name in LOCAL_ATTRIBUTES if (value := root.get(name)) is not None}
         for name in local:
@@ -221,12 +238,12 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         return data
 
     def digest(self) -> str:
-        """A digest of everything that replicas must hold alike."""
+        """Return a digest of everything that must be identical on all replicas."""
         return hashlib.md5(self.encode(), usedforsecurity=False).hexdigest()
 
     @classmethod
     def decode(cls, data: bytes, position: Position) -> ReplicatedState:
-        """The state that a snapshot holds. Raises msgspec.MsgspecError, ValueError, or CibError for what is not a state."""
+        """Decode a snapshot. Raises msgspec.MsgspecError, ValueError, or CibError if the data is not a valid state."""
         row = decoded(_decoder, data)
         state = cls(cib=Cib.parse(row.cib), position=position, forked=row.forked, lineages=row.lineages)
         for node in row.nodes:

@@ -1,7 +1,8 @@
-"""The configuration from the disk: the last generation and the changes that the journal has after it. The status is not kept, but
-for nodes that left the cluster while something ran on them.
+"""Rebuilds the configuration from disk: the last generation (a full copy) plus the changes in the journal after it.
 
-Used by a manager that starts, by whoever looks at the configuration while none runs, and by the history.
+The status section is discarded, except for nodes that left the cluster with resources still running.
+
+This is used by a manager at startup, by tools that read the configuration while no manager runs, and by the history.
 """
 
 from __future__ import annotations
@@ -22,18 +23,20 @@ from .guard import OWN, guarded
 
 
 class Replayed(msgspec.Struct, frozen=True, kw_only=True):
-    """The configuration after the journal was applied to the last generation. `reached` is the position of the last change that could be
-    applied; None: there was none. `problem` says why it was the last, if there are more. `lineages` is what the configuration has behind
-    it."""
+    """The configuration after the journal was applied to the last generation."""
 
     cib: Cib
+    # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
     lineages: Reaches = ()
+    # The position of the last change that could be applied; None if there was none.
     reached: Position | None = None
-    problem: str = ""
+    problem: str = ""  # Why the replay stopped before the end of the journal; "" if it did not.
 
 
 def replayed(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Replayed:
-    """Apply the journal to a generation of the configuration. Raises CibError for a generation that is no configuration."""
+    """Apply the journal to a generation of the configuration. Raises CibError if the generation is not a valid
+    configuration.
+    """
     cib = Cib.parse(xml)
     forget_all_but_holders(cib)
     cib.touch()
@@ -48,25 +51,29 @@ def replayed(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Replayed:
             return Replayed(cib=cib, lineages=behind, reached=reached, problem=problem)
         reached = at if reached is None else max(reached, at)
         behind = noted(behind, at, change.request)
-    forget_all_but_holders(cib)  # a change may have brought one along
+    forget_all_but_holders(cib)  # A change may have brought status entries with it.
     cib.touch()
     return Replayed(cib=cib, lineages=behind, reached=reached)
 
 
 def carry_out(cib: Cib, change: entries.Change, *, is_new: bool = False) -> str:
-    """Do to `cib` what the cluster has done for such a change, or would do for a new one, which it judges. Why that is refused; "" when
-    it is not."""
+    """Apply a change to `cib` as the cluster did. Return why it is rejected, or "" on success.
+
+    With `is_new`, the change has not been accepted before, and is validated as the cluster would validate it.
+    """
     outcome = guarded(cib, operation_of(change, accepted=not is_new))
     return "" if outcome.rc == 0 else outcome.message or f"it is refused with {outcome.rc}"
 
 
 def is_own(element: etree._Element) -> bool:
-    """Whether it is one of the cluster's own sets, which stand in what is stored and which nobody is given to read."""
+    """Return whether the element is one of the cluster's internal property sets, which are stored but never shown to
+    clients.
+    """
     return element.get("id") in OWN
 
 
 def as_read(cib: Cib) -> Cib:
-    """A stored configuration as the running cluster gives it to its readers."""
+    """Return a copy of a stored configuration as a running cluster would show it to clients."""
     shown = cib.copy()
     options = shown.section("crm_config")
     if options is not None:

@@ -1,8 +1,11 @@
-"""What was never seen to run on a node (`model/cib/status_marks`): which nodes the log has followed since their boot, and
-which records say so.
+"""Maintains the status marks for resources that were never seen running on a node (`model/cib/status_marks`).
 
-A node is followed when the first manager of a new boot comes. That ends when somebody else may have acted there: the other side of a split
-cluster, or a manager of which the log knows nothing.
+If the first probe after a boot fails, that is no evidence that the resource runs there. The records of that probe, and
+of a stop after it, are marked "never seen" so that the scheduler knows.
+
+This is only safe on a *followed* node: one for which the replicated log has every action since its boot. A node becomes
+followed when the first manager of a new boot joins. It stops being followed when something else may have acted on it:
+another partition of a split cluster, or a manager that the log knows nothing about.
 """
 
 from __future__ import annotations
@@ -37,8 +40,9 @@ from quorate.model.values import whole
 
 from .state import NodeRecord
 
-Marks = dict[str, str]  # attributes of a record
-ASKED_META = "asked_again"  # of a request: such a probe, and when it was planned
+Marks = dict[str, str]  # Attributes of an operation record (`lrm_rsc_op`).
+# The meta attribute of a probe that is repeated after a failed stop; its value is when it was planned.
+ASKED_META = "asked_again"
 
 
 def is_followed(cib: Cib, node: str) -> bool:
@@ -57,11 +61,16 @@ def set_followed(cib: Cib, node: str, yes: bool) -> None:
 
 
 def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], needs: Collection[str]) -> None:
-    """Bring the marks of unseen resources into a form that all members treat alike. It is called when a view begins, before anybody gets
-    the state. `rules` are those that all members know. `needs` are the members that get the state.
+    """Convert the never-seen marks to a form that all members treat alike. This is called when a view (membership)
+    begins, before the state is sent.
 
-    Earlier releases leave the marks as they are. So where a member of one keeps its state, all do, else they would differ from then on in
-    what they take for running. Those of rule 7 go by the marks, but know them by one name only."""
+    `rules` is the version of the log rules that all members support. `recipients` are the members that will receive the
+    state.
+
+    Older releases leave the marks as they are. So if a member of such a release keeps its own state, all members leave
+    them; otherwise they would disagree from then on about what is running. Members with version 7 of the rules obey the
+    marks, but know only one of their two attribute names.
+    """
     earlier = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
     if rules < UNSEEN_FAILURES:
         follow_nobody(cib)
@@ -70,19 +79,25 @@ def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], needs: Colle
 
 
 def follow_nobody(cib: Cib) -> None:
-    """Mark all nodes as not followed, before a member of an earlier release gets the state. It would keep what it does not know, and would
-    not act by it, so its state would differ from then on."""
+    """Mark all nodes as not followed, before a member of an older release receives the state.
+
+    That member would keep the unknown attribute without acting on it, so its state would diverge.
+    """
     for name in status.node_names(cib):
         set_followed(cib, name, False)
 
 
 def rest(cib: Cib) -> None:
-    """What was never seen stays marked for the scheduler, so that nothing that serves is stopped for it."""
+    """Rename the marks so that only the scheduler obeys them. It then still stops no running service because of a
+    never-seen resource.
+    """
     _rename_marks(cib, UNSEEN, RESTING)
 
 
 def go_on(cib: Cib) -> None:
-    """All members know the marks again. Where something else was recorded meanwhile, that counts."""
+    """Restore the marks once all members support them again. Anything else that was recorded in the meantime takes
+    precedence.
+    """
     _rename_marks(cib, RESTING, UNSEEN)
 
 
@@ -92,8 +107,11 @@ def _rename_marks(cib: Cib, former: str, name: str) -> None:
 
 
 def still_followed(cib: Cib, known: NodeRecord, hello: Hello, *, has_own_history: bool) -> bool:
-    """Whether the log has followed a member that says hello ever since its boot. `known` is the node's record until then.
-    `has_own_history`: what it tells takes the place of what the log has."""
+    """Return whether the log has followed a joining member ever since its boot.
+
+    `record` is the node's record before this hello. `has_own_history` is true if the history in the hello replaces the
+    one in the log.
+    """
     is_new = known.boot_id != hello.boot_id
     if is_new and hello.status is None:
         return not hello.synced and not hello.active
@@ -104,13 +122,16 @@ def still_followed(cib: Cib, known: NodeRecord, hello: Hello, *, has_own_history
 
 
 def _has_begun_something(own: Element) -> bool:
-    """Whether a node may run something by its own history, which is about to be forgotten."""
+    """Return whether a node's own history, which is about to be discarded, shows that a resource may run there."""
     return any(may_run(each) and not never_seen(each) for each in own.iterfind("lrm/lrm_resources/lrm_resource"))
 
 
 def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts: bool) -> Marks:
-    """What the records of a probe or a stop are to say. Asked before it is recorded. That a stop has failed is kept with the probes after
-    it: none is tried again before the agent has answered. `counts`: all members know how often it was asked."""
+    """Return the marks for the records of a probe or a stop. Call this before the entry is recorded.
+
+    The mark of a failed stop is carried over to later probes, so that no stop is retried until the agent has given a
+    definite result. `counts_probes` is true if all members support counting the repeated probes.
+    """
     if entry.interval_ms or entry.operation not in ("monitor", "stop"):
         return {}
     history = status.find_history(cib, entry.node, entry.resource)
@@ -125,7 +146,11 @@ def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts: bool) -> 
 
 
 def _questions(history: Element, entry: ActionRequest | ActionResult) -> Marks:
-    """How often it was asked, this time included, for whatever reason. `ASKED_AT`: of the last time when that was for this one."""
+    """Return the marks that count repeated probes.
+
+    `ASKED` counts all probes, including this one, whatever their reason. `ASKED_AT` is the time of the last probe that
+    was planned as such a repeat (`ASKED_META`).
+    """
     known = next((record for record in history if ASKED in record.attrib), None)
     times, at = (known.get(ASKED, ""), known.get(ASKED_AT)) if known is not None else ("", None)
     if isinstance(entry, ActionRequest) and entry.operation == "monitor":
@@ -134,7 +159,7 @@ def _questions(history: Element, entry: ActionRequest | ActionResult) -> Marks:
 
 
 def _serves(cib: Cib, resource: str, but: str) -> bool:
-    """Whether another node has it, and was seen to."""
+    """Return whether the resource was seen active on another node and may still run there."""
     return any(_has(cib, node, resource) for node in status.node_names(cib) if node != but)
 
 
@@ -149,8 +174,10 @@ def _has(cib: Cib, node: str, resource: str) -> bool:
 
 
 def mark(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
-    """Put the marks on a resource's history, after the entry was recorded. An answer of the agent ends the doubt, and what is left of the
-    failures before."""
+    """Put the marks on a resource's history, after the entry was recorded.
+
+    A definite result from the agent removes the doubt instead: the records of the earlier failures are deleted.
+    """
     history = status.find_history(cib, entry.node, entry.resource) if marks else None
     if history is None:
         return
@@ -172,7 +199,10 @@ def _is_answer(result: ActionResult) -> bool:
 
 
 def forget_served_elsewhere(cib: Cib, node: str) -> None:
-    """The node leaves. That it was asked is no reason to think that it has what another one served with."""
+    """Drop a leaving node's history of never-seen resources that were running on another node.
+
+    That this node was asked to stop such a resource is no reason to think that it runs here.
+    """
     state = status.find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         parent = history.getparent()

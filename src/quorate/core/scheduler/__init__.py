@@ -1,7 +1,10 @@
-"""Decides what the cluster should do: `schedule(cib, now) -> Schedule`, a pure function.
+"""The scheduler: `schedule(cib, now) -> Schedule` is a pure function that decides what the cluster should do.
 
-`unpack` alone gives the working set that the monitor shows. The stages stand in `pipeline.py`, each with a folder of its own.
-What the functions here need is imported when they are called: most programs that import this package never decide anything.
+`unpack` alone returns the working set (the unpacked configuration and status), which the status display shows.
+`pipeline.py` lists the stages, each of which has its own package.
+
+The functions here import what they need when they are called, because most programs that import this package never run
+the scheduler.
 """
 
 from __future__ import annotations
@@ -19,13 +22,15 @@ if TYPE_CHECKING:
     from .pipeline import Schedule
     from .placement.doubts import Holds
 
-LOOKS_MAX = 4  # one that shows where instances wait in vain, and those without them
+LOOKS_MAX = 4  # One pass finds the nodes where clone instances would wait forever; later passes ban them there.
 
 __all__ = ["WorkingSet", "refused_resources", "schedule", "schedule_bytes", "unpack"]
 
 
 def unpack(cib: etree._Element, now: int) -> WorkingSet:
-    """Configuration and status of a CIB (an element `cib`, not modified) as a working set. `now` is wall seconds."""
+    """Return the working set for the configuration and status of a `cib` element, which is not modified. `now` is
+    wall-clock seconds.
+    """
     from .facts.bundles import rest
     from .facts.configuration import unpack_configuration
     from .facts.status import unpack_status
@@ -45,17 +50,22 @@ def schedule(
     show_utilization: bool = False,
     explained: bool = False,
 ) -> Schedule:
-    """The transition that leads from the CIB's status to what its configuration asks for. The CIB is not modified.
+    """Return the transition from the CIB's status to the state that its configuration asks for. The CIB is not
+    modified.
 
-    `explained`: what changed each score is kept in the working set's ledger."""
+    With `explained`, the cause of each score change is recorded in the working set's ledger.
+    """
     from .actions.under_way import lasting
     from .graph.futility import vain
     from .pipeline import run
     from .placement.doubts import tightened_holds
 
     def look(bans: Bans, begun: frozenset[Place] = frozenset()) -> Schedule:
+        """Plan repeatedly until no start or promotion conflicts with a node that may still run the service
+        (`placement/doubts`).
+        """
         holds: Holds = {}
-        while True:  # holds only get tighter, and each has two steps
+        while True:  # This terminates: holds only get tighter, and each has two steps.
             planned = plan(bans, begun, holds)
             assert planned.working_set is not None
             tighter = tightened_holds(planned.working_set, planned.graph)
@@ -91,13 +101,15 @@ def schedule(
 
 
 def schedule_bytes(data: bytes, now: int) -> Schedule:
-    """`schedule` for the worker process: the CIB as XML. Raises lxml.etree.XMLSyntaxError."""
+    """Run `schedule` on a CIB given as XML, for the worker process. Raises lxml.etree.XMLSyntaxError."""
     parser = etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True, remove_comments=True)
     return schedule(etree.fromstring(data, parser), now)
 
 
 def refused_resources(cib: etree._Element, now: int) -> tuple[str, ...]:
-    """The configured resources that are refused where two nodes have no defence, by the configuration alone."""
+    """Return the resources that are not started because a two-node cluster has no split-brain protection. Only the
+    configuration is used.
+    """
     from .constraints.defence import note_refused
     from .constraints.structure import internal_constraints
     from .facts.configuration import unpack_configuration

@@ -1,6 +1,7 @@
-"""What a decision comes to for a resource, for those who tell people: whether it will run, and whether it is left alone.
+"""Queries on the scheduler's result for code that reports to users: whether a resource will run, and whether it is
+unmanaged.
 
-What runs is left alone by is-managed, or by maintenance of its node or of the cluster.
+A running resource is unmanaged because of `is-managed`, or because its node or the cluster is in maintenance mode.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def primitives(rsc: Resource) -> Iterator[Resource]:
-    """The primitives in a resource; instances that are no more and have no place are left out."""
+    """Yield the primitives in a resource, including the parts of each bundle replica."""
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         for replica in rsc.bundle.replicas:
             for part in (replica.ip, replica.container, replica.remote, replica.child):
@@ -34,8 +35,11 @@ def primitives(rsc: Resource) -> Iterator[Resource]:
 
 
 def will_run(rsc: Resource) -> bool:
-    """Whether a primitive is to run somewhere and can. One that runs and must not start any more, for want of quorum say, is stopped;
-    one that is not managed runs on."""
+    """Return whether a primitive is assigned to a node and can run there.
+
+    A running resource that is no longer allowed to start, for example without quorum, is stopped. An unmanaged one
+    keeps running.
+    """
     if rsc.assigned is None or rsc.next_role <= Role.STOPPED:
         return False
     starts = find_actions(rsc, op_key(rsc.id, "start"))
@@ -45,8 +49,10 @@ def will_run(rsc: Resource) -> bool:
 
 
 def unmanaged(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
-    """Node -> the resources there that run or may run and are not managed, by the ids of their histories. What is blocked by a
-    failure is managed."""
+    """Return, by node name, the history IDs of the unmanaged resources that run or may be running there.
+
+    A resource that is blocked by a failure counts as managed.
+    """
     found: dict[str, list[str]] = {}
     for rsc in unpack(cib, now).all_resources:
         if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.managed and not rsc.blocked and not rsc.is_fencing_device:
@@ -56,7 +62,7 @@ def unmanaged(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
 
 
 def left_alone(cib: etree._Element, now: int, node: str, resources: Iterable[str]) -> tuple[str, ...]:
-    """Those of the resources, by the ids of their histories, that the cluster would leave alone on the node by the configuration."""
+    """Return those of `resources` (history IDs) that the configuration leaves unmanaged on the node."""
     ws = unpack(cib, now)
     here = ws.node_by_name.get(node)
     if ws.maintenance_mode or (here is not None and (here.maintenance or is_true(here.attributes.get("maintenance")))):

@@ -1,4 +1,7 @@
-"""The scheduler's contents page: from an unpacked CIB to a transition graph."""
+"""Runs the scheduler's stages in order, from an unpacked CIB (the working set) to a transition graph.
+
+Start reading at `run`. The module also fills `METHODS`, the dispatch table for the resource variants.
+"""
 
 from __future__ import annotations
 
@@ -79,17 +82,18 @@ from .working_set.terms import FIRST_IMPLIES_THEN
 
 
 class Schedule(msgspec.Struct, kw_only=True):
-    """What was decided. `scores` are crm_simulate's lines when they were asked for."""
+    """The result of one scheduler run."""
 
     graph: Graph
-    scores: list[str]
-    rooms: list[Room] = msgspec.field(default_factory=list)  # when they were asked for
-    reasons: dict[str, list[Reason]] = msgspec.field(default_factory=dict)
+    scores: list[str]  # Score lines as crm_simulate prints them, if requested.
+    rooms: list[Room] = msgspec.field(default_factory=list)  # Utilization records, if requested.
+    reasons: dict[str, list[Reason]] = msgspec.field(default_factory=dict)  # By resource ID.
     messages: list[Message] = msgspec.field(default_factory=list)
     working_set: WorkingSet | None = None
 
 
 def run(ws: WorkingSet) -> Schedule:
+    """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
     _early_actions(ws)
     ws.acting = True
     apply_health(ws)
@@ -120,7 +124,7 @@ def run(ws: WorkingSet) -> Schedule:
 
 
 def _early_actions(ws: WorkingSet) -> None:
-    """What the status section asked for, as actions, in the order in which it did."""
+    """Create the actions that were requested while the status section was unpacked, in the order of the requests."""
     for what, rsc, node, detail in ws.early_actions:
         if what == "fence":
             fence_action(ws, node, None, True, node.fence_reason)
@@ -159,6 +163,7 @@ def unpack_constraints(ws: WorkingSet) -> None:
 
 
 def apply_node_criteria(ws: WorkingSet) -> None:
+    """Apply everything that scores or bans nodes before resources are assigned."""
     apply_shutdown_locks(ws)
     apply_locations(ws)
     for rsc in ws.resources:
@@ -171,6 +176,7 @@ def apply_node_criteria(ws: WorkingSet) -> None:
 
 
 def assign_resources(ws: WorkingSet) -> None:
+    """Assign every resource to a node, starting with the remote connections."""
     utilization.prepare(ws)
     if ws.placement_strategy != "default":
         _sort_resources(ws)
@@ -185,7 +191,9 @@ def assign_resources(ws: WorkingSet) -> None:
 
 
 def _sort_resources(ws: WorkingSet) -> None:
-    """Sort the resources so that, with utilization, what matters more is assigned first."""
+    """Sort the resources for utilization-based placement: by priority, then by score on the current node, then by the
+    other scores.
+    """
     order = sort_nodes(ws, [node.index for node in ws.nodes], None, None)
 
     def key(rsc: Resource) -> tuple[int, ...]:
@@ -207,7 +215,8 @@ def schedule_actions(ws: WorkingSet) -> None:
         create_actions(ws, rsc)
 
 
-# One row of methods for each, in the order of `ResourceVariant`. With the table every stage can ask the kind of a resource.
+# One entry per variant, in the order of `ResourceVariant`. Every stage dispatches on a resource's variant through this
+# table.
 
 METHODS[:] = [
     Methods(  # primitive

@@ -1,2 +1,5 @@
-"""A store of few values that goes on with one of two nodes: leader keys, claims, leases. Each acknowledged change is on both disks, or the
-other node is surely off (`crew`)."""
+"""A small replicated key-value store for leader keys, claims (cluster-wide locks) and leases that keeps working on one
+of two nodes.
+
+Every acknowledged change is on both disks, unless the other node is known to be powered off. `crew` has the rule.
+"""

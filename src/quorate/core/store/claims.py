@@ -1,6 +1,8 @@
-"""Claims: a name that at most one node has. Each is a key with a lease, so it ends with the boot of its node.
+"""Claims: named locks that at most one node holds. This module defines their keys, values and transactions in the
+store.
 
-A claim is one transaction "if nobody has it", so it can be repeated. It belongs to a boot of a node, not to a process.
+A claim is a key with a lease, so it ends when its node reboots. It belongs to one boot of a node, not to a process.
+Acquiring it is a single create-if-absent transaction, which is safe to repeat.
 """
 
 from __future__ import annotations
@@ -12,11 +14,11 @@ from quorate.model.store.requests import OWN, Claimed
 from quorate.model.untrusted import decode_json
 
 PREFIX = OWN + b"claims/"
-END = OWN + b"claims0"  # the first key behind them
+END = OWN + b"claims0"  # The first key after all claim keys.
 
 
 class ClaimHolder(msgspec.Struct, frozen=True, array_like=True):
-    """The holder of a claim. `name` tells it from other holders on the same node."""
+    """The holder of a claim. `name` distinguishes it from other holders on the same node."""
 
     node: str
     boot: str
@@ -32,7 +34,9 @@ def value(holder: ClaimHolder) -> bytes:
 
 
 def holder_of(row: KeyValue) -> ClaimHolder:
-    """Return the holder of a claim. A value that a transaction or a restore has put in its place belongs to no node."""
+    """Return the holder of a claim. If a transaction or a restore has written some other value there, the claim belongs
+    to no node.
+    """
     try:
         return decode_json(row.value, ClaimHolder)
     except msgspec.DecodeError:
@@ -40,15 +44,18 @@ def holder_of(row: KeyValue) -> ClaimHolder:
 
 
 def taken(name: str, mine: bytes, lease: int) -> Transaction:
-    """The transaction that takes a claim for this node. It does so also if the node has the claim already, whose time then begins anew."""
+    """Return the transaction that acquires a claim. If the holder has the claim already, it gets the new lease, which
+    restarts its TTL.
+    """
     own = Transaction((Compare(key(name), "value", mine),), (Put(key(name), mine, lease),))
     return Transaction((Compare(key(name), "created", 0),), (Put(key(name), mine, lease),), (own,))
 
 
 def released(name: str, mine: bytes) -> Transaction:
+    """Return the transaction that deletes the claim if this holder has it."""
     return Transaction((Compare(key(name), "value", mine),), (Delete(key(name)),))
 
 
 def told(name: str, row: KeyValue | None, *, is_mine: bool) -> Claimed:
-    """The answer that says who has a claim. `row` is the claim's row, or None if nobody has it."""
+    """Return the reply that names the claim's holder. `row` is the claim's row, or None if the claim is free."""
     return Claimed(name, "" if row is None else holder_of(row).node, is_mine=row is not None and is_mine)

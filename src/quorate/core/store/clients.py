@@ -1,7 +1,9 @@
-"""The clients of the store on this node: what they asked, and when they are answered.
+"""Tracks the requests of this node's store clients and decides when they are answered. The state machine (`machine`)
+drives it.
 
-Decided here: a question that nothing has to be written for is answered at once, from committed values. A change waits for `PATIENCE_NS`
-at most, and then its outcome is unknown. A change that the other node has not seen yet is refused after `BLINK_NS` without the other.
+A request that needs no write is answered from committed values. A change waits for at most `REQUEST_TIMEOUT_NS`; after
+that, its outcome is reported as unknown. A change that has not been sent to the other node yet is refused once that
+node has been absent for `PEER_GRACE_NS`. A claim is a named lock that at most one node holds (`claims`).
 """
 
 from __future__ import annotations
@@ -53,23 +55,26 @@ from .log import StoreLog
 from .table import leases_of
 
 PATIENCE_NS = 3 * SECOND
-BLINK_NS = 500 * MILLISECOND  # the other node's process may just be replaced
-OPEN_MAX = 200
-PER_SECOND_MAX = 100
+BLINK_NS = 500 * MILLISECOND  # The other node's process may just be restarting.
+OPEN_MAX = 200  # The maximum number of pending changes.
+PER_SECOND_MAX = 100  # The rate limit for changes.
 
 
 class OpenChange(msgspec.Struct):
-    """A change that is not answered yet. `client` 0: nobody waits for it. `about`: what was asked, where the answer depends on it."""
+    """A change that is not committed yet."""
 
-    client: int
+    client: int  # The number of the client's request, or 0 if no client is waiting.
     entry: Entry
     since: int
-    about: Claim | Release | Revoke | None = None
+    about: Claim | Release | Revoke | None = None  # The original request, if the reply depends on it.
     is_answered: bool = False
 
 
 class Able(Protocol):
-    """What the machine can answer now. `closed`: why it can answer nothing; "": it can, or will in a moment."""
+    """The kinds of request that the state machine can answer now.
+
+    `closed_reason` is why it can answer nothing, or "" if it can answer now or shortly.
+    """
 
     @property
     def is_readable(self) -> bool: ...
@@ -80,26 +85,30 @@ class Able(Protocol):
 
 
 class StoreClients:
-    """Keeps the requests of this node's clients until they are answered. `waiting` are not proposed yet. `proposed` have not arrived yet,
-    and are kept by their number. `logged` are kept by their place in the log."""
+    """Keeps the requests of this node's clients until they are answered.
+
+    A change moves from `waiting` to `proposed` to `logged`. `seed` is a random number from which lease IDs are derived.
+    """
 
     def __init__(self, node: str, boot: str, log: StoreLog, leases: Leases, fresh: int) -> None:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases
         self._fresh, self._granted = fresh, 0
-        self._endless = 0  # the lease of the claims without a time
-        self.waiting: deque[OpenChange] = deque()
-        self.proposed: dict[int, OpenChange] = {}
-        self.logged: dict[int, OpenChange] = {}
-        self._reads: list[tuple[int, int, Read | Claims, int]] = []  # for so many entries, client, what, since
-        self.unsure: set[str] = set()  # claims whose release the other node may have in its log
-        self._budget, self._filled_at = float(PER_SECOND_MAX), 0
+        self._endless = 0  # The lease shared by all claims without a TTL.
+        self.waiting: deque[OpenChange] = deque()  # Not proposed yet.
+        self.proposed: dict[int, OpenChange] = {}  # Proposed but not delivered yet, by proposal number.
+        self.logged: dict[int, OpenChange] = {}  # In the log but not committed yet, by log position.
+        # (required commit count, client, request, arrival time)
+        self._reads: list[tuple[int, int, Read | Claims, int]] = []
+        self.unsure: set[str] = set()  # Claims whose release may be in the other node's log.
+        self._budget, self._filled_at = float(PER_SECOND_MAX), 0  # A token bucket for the rate limit.
 
     @property
     def claims(self) -> int:
-        """How many are held."""
+        """The number of claims that are held."""
         return len(self._log.table.found(claims.PREFIX, claims.END))
 
     def ask(self, asked: Asked, now: int, can: Able) -> Iterator[Answer]:
+        """Answer a client's request at once, or queue it."""
         request, client = asked.request, asked.number
         is_known = (
             can.is_renewable
@@ -138,8 +147,10 @@ class StoreClients:
         return Unavailable("lease-ending") if found.is_ending else Granted(number, found.lease.ttl_ms)
 
     def _grant(self, ttl_ms: int) -> Granted:
-        """Grant a new lease. Only this node knows it, until a change uses it. Who knows its number may end it, so the number cannot be
-        guessed from others."""
+        """Grant a new lease, which only this node knows until a change uses it.
+
+        Anyone who knows a lease's ID can revoke it, so an ID must not be predictable from other IDs.
+        """
         self._granted += 1
         number = int.from_bytes(hashlib.blake2b(b"%d %d" % (self._fresh, self._granted), digest_size=8).digest()) >> 2
         self._leases.add(Lease(number, ttl_ms, self._node, self._boot))
@@ -162,14 +173,16 @@ class StoreClients:
         return (holder.node, holder.boot) == (self._node, self._boot)
 
     def _value(self, request: Claim | Release) -> bytes:
-        """What the claim has as value if the one who asks has it."""
+        """Return the value that the claim has when the requester holds it."""
         row = self._log.table.rows.get(claims.key(request.name))
         if request.holder is None and row is not None and self._is_here(row):
             return row.value
         return claims.value(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
     def _has(self, request: Claim) -> bool:
-        """Whether the one who asks has this claim already, without a time. Only this node could take it away from itself."""
+        """Return whether the requester already holds this claim without a TTL. Only this node could take such a claim
+        away.
+        """
         name, row = request.name, self._log.table.rows.get(claims.key(request.name))
         lease = self._leases.counted.get(row.lease) if row is not None and row.value == self._value(request) else None
         return lease is not None and not lease.is_ending and lease.lease.ttl_ms == 0 and not self._is_releasing(name)
@@ -185,10 +198,11 @@ class StoreClients:
         yield from self.logged.values()
 
     def ending(self) -> set[int]:
-        """Leases whose end is under way."""
+        """Return the IDs of the leases that a pending change will end."""
         return {number for each in self.open() if isinstance(each.entry, LeasesEnded) for number in each.entry.numbers}
 
     def _change(self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int) -> OpenChange | Reply:
+        """Validate and rate-limit a write request. Return the change to queue, or the reply that refuses it."""
         self._budget = min(PER_SECOND_MAX, self._budget + (now - self._filled_at) * PER_SECOND_MAX / SECOND)
         self._filled_at = now
         if self._budget < 1 or sum(1 for _ in self.open()) >= OPEN_MAX:
@@ -227,7 +241,7 @@ class StoreClients:
         return self._endless
 
     def committed(self, place: int, done: TransactionDone | Refused) -> Iterator[Answer]:
-        """The entry at this place of the log counts."""
+        """Answer the client whose entry at this log position has been committed."""
         owed = self.logged.pop(place, None)
         if owed is not None:
             self._forget_lease(owed)
@@ -237,7 +251,7 @@ class StoreClients:
         yield Answer(owed.client, self._claimed(owed.about) if is_claim else done)  # type: ignore[arg-type]
 
     def _forget_lease(self, owed: OpenChange) -> None:
-        """One that was made for this claim alone, and is not used."""
+        """Drop the lease that was granted only for this claim, if the table does not use it."""
         if isinstance(owed.about, Claim) and owed.about.ttl_ms and isinstance(owed.entry, Transacted):
             for lease in owed.entry.leases:
                 if lease.number not in self._log.table.leases:
@@ -248,7 +262,11 @@ class StoreClients:
         return claims.told(request.name, row, is_mine=row is not None and row.value == self._value(request))
 
     def settle(self, now: int, why: str, lost_since: int | None) -> Iterator[Answer]:
-        """Who has waited long enough. `why`: nothing can be changed now, since `lost_since`."""
+        """Answer the reads that can be served now, and fail the requests that have timed out.
+
+        `reason` explains why nothing can be changed now. `lost_since` is the time at which the other node was lost, or
+        None.
+        """
         due = [read for read in self._reads if read[0] <= self._log.count]
         for _, client, request, _ in due:
             yield Answer(client, self._read(request))
@@ -271,7 +289,9 @@ class StoreClients:
                 yield Answer(each.client, Unavailable(why or "slow", may_count=True))
 
     def lose(self, number: int, now: int) -> Iterator[Answer]:
-        """Give up a proposal whose fate is unknown. The end of a lease is asked for again: nobody else does it."""
+        """Give up on a proposal whose outcome is unknown. If it ends a lease, queue it again, because no other node
+        will end that lease.
+        """
         lost = self.proposed.pop(number, None)
         if lost is None:
             return
@@ -283,11 +303,13 @@ class StoreClients:
             yield Answer(lost.client, Unavailable("lost", may_count=True))
 
     def forget_ends(self) -> None:
-        """Ends of leases that this node wanted by itself: in another view they may be wrong, and else it wants them again."""
+        """Drop the queued lease expiries that no client requested. They may be wrong in the new view, and are queued
+        again otherwise.
+        """
         self.waiting = deque(each for each in self.waiting if each.client)
 
     def forget_places(self) -> Iterator[Answer]:
-        """The log is another node's."""
+        """Fail the logged changes with an unknown outcome, because the other node's log has replaced this one."""
         logged, self.logged = self.logged, {}
         for each in logged.values():
             if each.client and not each.is_answered:

@@ -1,15 +1,18 @@
-"""The crew rule: when a node may go on alone, and whose state counts when the two meet. Pure functions.
+"""Pure functions that decide when a store node may continue alone, and whose state wins when the two nodes reconnect.
 
-The *crew* are the disks that must have every acknowledged change. A node is *unbroken* if, in this boot, it has had the whole state and the
-crew of both on its disk. To go on alone, a node needs the other off. So an unbroken node knows that nobody went on without it: for that,
-it would have to be off itself.
+A `Crew` is the in-sync replica set: the disks that must have every acknowledged change. A node is *unbroken* if, during
+its current boot, it has had the complete state and the two-disk replica set on its disk. A node may continue alone only
+once the other is powered off. An unbroken node has been up the whole time, so it knows that the other did not continue
+without it.
 
-* A node whose crew is its own disk alone went on alone, and has everything.
-* A node with the crew of both may go on alone only if it is unbroken. One that has booted since cannot know whether the other did.
-* When the two meet, the higher generation counts; then the disk that is in its own crew; then the longer log. This node must be
-  unbroken, or every disk of its crew must be here: a new, empty disk is no member.
+* A node whose replica set is just its own disk has continued alone, and has every change.
+* A node with the two-disk replica set may continue alone only if it is unbroken. After a reboot it cannot know whether
+  the other node did.
+* When the nodes reconnect, the higher generation wins, then the disk that is in its own replica set, then the longer
+  log. The winner (the *source*) must be unbroken, or every disk of its replica set must be present. A new, empty disk
+  is not a member. The other node (the *joiner*) copies the source's state.
 
-`quorate simulate --store` searches for an order of faults in which an acknowledged change is lost.
+`quorate simulate --store` searches for a sequence of faults that loses an acknowledged change.
 """
 
 from __future__ import annotations
@@ -19,17 +22,21 @@ from quorate.model.store.entries import Crew
 
 
 def may_go_on_alone(disk: str, crew: Crew, *, is_unbroken: bool) -> bool:
-    """Whether this disk has every acknowledged change, when the other node is off or has stepped aside."""
+    """Return whether this disk has every acknowledged change, given that the other node is off or has withdrawn from
+    the store.
+    """
     return crew.disks == (disk,) or (is_unbroken and disk in crew.disks)
 
 
 def alone(disk: str, crew: Crew) -> Crew:
-    """The next crew, of this disk alone. It must be on disk before the first change that the other node does not have."""
+    """Return the next replica set, with only this disk. It must be saved before the first change that the other node
+    does not have.
+    """
     return Crew(crew.generation + 1, (disk,))
 
 
 def both(one: StoreHello, other: StoreHello, crew: Crew) -> Crew:
-    """The crew of the two nodes that have met. The generation grows only when the crew changes."""
+    """Return the replica set of both nodes. The generation grows only if the set changes."""
     disks = pair(one, other)
     return crew if crew.disks == disks else Crew(crew.generation + 1, disks)
 
@@ -39,7 +46,7 @@ def pair(one: StoreHello, other: StoreHello) -> tuple[str, ...]:
 
 
 def source(one: StoreHello, other: StoreHello) -> StoreHello:
-    """Whose state counts. The same on both nodes."""
+    """Return the hello of the node whose state wins. Both nodes compute the same result."""
     return max(one, other, key=_rank)
 
 
@@ -49,12 +56,16 @@ def _rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
 
 
 def is_whole(hello: StoreHello, other: StoreHello) -> bool:
-    """Whether the source has every acknowledged change. Two empty disks begin a new store."""
+    """Return whether the source `hello` has every acknowledged change. Two empty disks start a new store."""
     if not hello.crew.disks:
         return True
     return hello.is_unbroken or {*hello.crew.disks} <= {hello.disk, other.disk}
 
 
 def stays_unbroken(joiner: StoreHello, source: StoreHello) -> bool:
-    """The joiner replaces its state at one stroke, and until then no change is accepted: a flapping cable breaks nobody."""
+    """Return whether the joiner stays unbroken while it copies the source's state.
+
+    It replaces its state atomically, and no change is accepted until then, so a flapping link does not cost it that
+    status.
+    """
     return joiner.is_unbroken and joiner.crew == source.crew

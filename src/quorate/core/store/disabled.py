@@ -1,8 +1,10 @@
-"""The state machine of a node whose store is disabled after an error in quorate.
+"""The state machine of a node whose store has been disabled after an internal error.
 
-It has no values and applies no entries, so it cannot differ from the other replica. It tells the other node to go on alone, and the
-guardians of claims to stop their jobs. A claim stays with this node until its holder releases it, which a guardian does only after the
-last process of its job has exited. Then the other node deletes it. So no clock decides when a claim is granted elsewhere.
+It has no values and applies no entries, so it cannot diverge from the other replica. It tells the other node to
+continue alone, and tells the guardians to stop their jobs. (A claim is a named lock, and a guardian is the process that
+supervises the job running under it.) A claim stays with this node until its holder releases it, which a guardian does
+only after the job's last process has exited. The other node then deletes the claim. No clock therefore decides when a
+claim can be granted elsewhere.
 """
 
 from __future__ import annotations
@@ -21,13 +23,16 @@ from .machine import Store
 
 
 class DisabledStore(Store):
-    """A closed store that shares no event handling with the one that failed. `disk` and `crew` are what that one knew last."""
+    """A closed store that shares no event handling with the failed one.
+
+    `disk` and `replica_set` (the in-sync disks) are the last values that the failed store knew.
+    """
 
     def __init__(self, node: str, other: str, boot: str, disk: str, crew: Crew, now: int) -> None:
         super().__init__(node, other, boot, disk, Image(crew=crew), None, 0, now, broken=DISABLED)
         self._forwarded: dict[
             int, tuple[Release, int]
-        ] = {}  # by the number of the question, with the time at which it was asked
+        ] = {}  # Releases sent to the other node, by request number, with their arrival times.
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         effects: list[Effect] = []
@@ -66,7 +71,7 @@ class DisabledStore(Store):
         if isinstance(request, Claim) and request.holder:
             return Answer(
                 number, Unavailable("leaving")
-            )  # the only code at which the guardians of all releases stop their jobs
+            )  # This is the only code that makes guardians of every quorate version stop their jobs.
         if not isinstance(request, Release) or not self._is_both or len(self._forwarded) >= OPEN_MAX:
             return Answer(number, Unavailable(DISABLED))
         holder = request.holder or ""

@@ -1,4 +1,4 @@
-"""What the store's machine asks of the program that runs it, to be done in this order."""
+"""The effects that the store's state machine (`machine`) returns. The host process must execute them in order."""
 
 from __future__ import annotations
 
@@ -13,51 +13,60 @@ from quorate.model.store.requests import Reply
 
 
 class Send(msgspec.Struct, frozen=True):
+    """Send a message to the store's process group."""
+
     message: Message
 
 
 class Save(msgspec.Struct, frozen=True):
-    """Append these records to the journal, durably. The answer is `Saved` or `NotSaved` with the number."""
+    """Append these records to the journal durably. The host replies with `Saved` or `NotSaved` and the same number."""
 
     number: int
     records: tuple[entries.Record, ...]
 
 
 class Replace(msgspec.Struct, frozen=True):
-    """Write all into new files, and change over to them at one stroke. A write that still hangs can only land in the old ones."""
+    """Write the whole state to new files and switch to them atomically. A write that still hangs can only reach the old
+    files.
+    """
 
     number: int
     image: entries.Image
 
 
 class SetMark(msgspec.Struct, frozen=True):
-    """The effect that writes the mark in the run directory, at once, before the next effect. None deletes it."""
+    """Write the `UnbrokenMark` (see `crew`) to the run directory before executing the next effect. None deletes the
+    mark.
+    """
 
     mark: entries.UnbrokenMark | None
 
 
 class Rejoin(msgspec.Struct, frozen=True):
-    """Leave the group and join it again: the two nodes meet anew."""
+    """Leave the process group and join it again, so that the two nodes resynchronize."""
 
 
 class Changed(msgspec.Struct, frozen=True):
-    """These changes are committed."""
+    """Notify watchers that these changes have been committed."""
 
     events: tuple[Event, ...]
 
 
 class StartedAnew(msgspec.Struct, frozen=True):
-    """The values are another node's: whoever follows the changes must read everything again."""
+    """Notify watchers that the other node's state has replaced the local one, so they must read everything again."""
 
 
 class KeepValues(msgspec.Struct, frozen=True):
-    """The values of this disk do not count any more, by a person's word or because a device lied: somebody may miss them."""
+    """Save a copy of values that are about to be discarded, in case someone needs them.
+
+    Values are discarded after an operator has accepted data loss, or after a device has made a false report.
+    """
 
     image: entries.Image
 
 
 class Note(msgspec.Struct, frozen=True):
-    """The effect that writes a line to the log of the node."""
+    """Write a line to the node's log."""
 
     severity: str
     code: str
@@ -65,6 +74,8 @@ class Note(msgspec.Struct, frozen=True):
 
 
 class Answer(msgspec.Struct, frozen=True):
+    """Reply to the client request with this number."""
+
     number: int
     answer: Reply
 

@@ -1,4 +1,4 @@
-"""What happens to the store's machine."""
+"""The input events of the store's state machine (`machine`)."""
 
 from __future__ import annotations
 
@@ -11,67 +11,66 @@ from quorate.model.store.requests import Request
 
 
 class Viewed(msgspec.Struct, frozen=True):
-    """A view of the group has begun. `is_both`: the other node is in it. No id: this process is in no group."""
+    """A new view (membership) of the store's process group has started."""
 
-    view: View = ()
-    is_both: bool = False
+    view: View = ()  # Empty if this process is in no group.
+    is_both: bool = False  # The other node is in the view.
 
 
 class MessageHeard(msgspec.Struct, frozen=True):
-    """A message has arrived in its place of the order; `is_own`: it is this node's."""
+    """A message has been delivered in the group's total order."""
 
     message: Message
-    is_own: bool
+    is_own: bool  # This node sent the message.
 
 
 class NotSent(msgspec.Struct, frozen=True):
-    """Whether the other node has this node's proposal is unknown."""
+    """It is unknown whether the other node has received this node's proposal with this number."""
 
     number: int
 
 
 class Saved(msgspec.Struct, frozen=True):
-    """A `Save` or `Replace` is on disk, and so is all that was asked for before it."""
+    """A `Save` or `Replace` is on disk, and so are all earlier ones."""
 
     number: int
 
 
 class NotSaved(msgspec.Struct, frozen=True):
-    """The disk has refused it. What was asked for after it is not saved either, until a `Replace`. `code`: why, a sentence of `store`."""
+    """A write has failed. Later writes are not saved either, until the next `Replace`."""
 
     number: int
-    why: str = ""
-    code: str = "disk"
+    why: str = ""  # The error text for the log.
+    code: str = "disk"  # The reason, as the code of a `store` message.
 
 
 class ManagerKnows(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager knows. `boot`: the newest boot of the other node; `is_off`: its power was cut, or the machine was reset, by the
-    word of a device or a person. `has_left`: it left cleanly, and runs nothing. `may_take_over`: this side has the right to."""
+    """The cluster manager's current knowledge about the other node."""
 
-    boot: str = ""
-    is_off: bool = False
-    has_left: bool = False
-    may_take_over: bool = False
+    boot: str = ""  # The other node's latest boot ID.
+    is_off: bool = False  # A fence device or an operator has confirmed that it was powered off or reset.
+    has_left: bool = False  # It left the cluster cleanly and runs nothing.
+    may_take_over: bool = False  # This partition is permitted to take over from it.
 
 
 class Tick(msgspec.Struct, frozen=True):
-    """Time has passed. It must come at least every `machine.TICK_NS`."""
+    """Time has passed. The host must send this at least every `machine.TICK_NS`."""
 
 
 class StoreLeaves(msgspec.Struct, frozen=True):
-    """The event that this node leaves the cluster, or only the store (`is_store`), and goes on running."""
+    """This node leaves the cluster, or only the store (`is_store`), and keeps running."""
 
     is_store: bool = False
 
 
 class AcceptLoss(msgspec.Struct, frozen=True):
-    """A person says that this disk's values count, whatever others had. `at_ms`: the time of day."""
+    """An operator declares this disk's values authoritative, and accepts the loss of any others."""
 
-    at_ms: int
+    at_ms: int  # Wall-clock time.
 
 
 class Asked(msgspec.Struct, frozen=True):
-    """The event that a client of this node has sent a request. The answer bears the same number."""
+    """A client on this node has sent a request. The `Answer` carries the same number."""
 
     number: int
     request: Request

@@ -1,7 +1,8 @@
-"""The leases of this boot of this node: nobody else renews or ends them while it is on.
+"""Tracks the TTLs of the store leases that this node granted during its current boot.
 
-Time in which this process stood still does not count (one event adds `STEP_NS_MAX` at most), and a new process counts from the beginning.
-Both only make a lease longer, and nobody else may take it meanwhile.
+No other node renews or ends these leases while this node is up. Time during which this process was stalled does not
+count (one event adds at most `STEP_NS_MAX`), and a new process restarts every TTL. Both can only lengthen a lease,
+which is safe because no other node may take it meanwhile.
 """
 
 from __future__ import annotations
@@ -17,16 +18,17 @@ STEP_NS_MAX = SECOND
 
 
 class Counted(msgspec.Struct):
-    """A lease whose time this node counts. `renewed_at` is measured by `Leases.age`. `is_ending`: this node has asked for its end.
-    `is_gone`: that end is in the log."""
+    """A lease whose TTL this node tracks."""
 
     lease: Lease
-    renewed_at: int
-    is_ending: bool = False
-    is_gone: bool = False
+    renewed_at: int  # A value of `Leases.age`.
+    is_ending: bool = False  # This node has requested the end of the lease.
+    is_gone: bool = False  # The entry that ends the lease is in the log.
 
 
 class Leases:
+    """The tracked leases by ID. `age` is their clock: nanoseconds since this object was created, not counting stalls."""
+
     def __init__(self, now: int) -> None:
         self.age = 0
         self._seen_at = now
@@ -56,22 +58,22 @@ class Leases:
         ]
 
     def ends(self, number: int) -> None:
-        """Note that this node asks for the end of a lease. From here on it is not renewed."""
+        """Record that this node has requested the end of a lease. It can no longer be renewed."""
         if number in self.counted:
             self.counted[number].is_ending = True
 
     def goes_on(self, number: int) -> None:
-        """What was asked for is not in the log, and will not be."""
+        """Make a lease renewable again, because the request to end it will never reach the log."""
         if number in self.counted:
             self.counted[number].is_ending = self.counted[number].is_gone
 
     def is_gone(self, number: int) -> None:
-        """Note that the end of a lease is in the log."""
+        """Record that the entry that ends a lease is in the log."""
         if number in self.counted:
             self.counted[number].is_ending = self.counted[number].is_gone = True
 
     def go_on(self, except_for: Container[int] = ()) -> None:
-        """What was asked for, and has not come into the log, has no effect."""
+        """Cancel all requests to end a lease that have not reached the log, except for the leases in `except_for`."""
         for number, each in self.counted.items():
             each.is_ending = each.is_gone or number in except_for
 

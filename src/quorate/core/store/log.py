@@ -1,7 +1,7 @@
-"""The log of the store on this node: what is on its disk, what is on its way there, and what is committed (the table).
+"""The store's log on this node: the entries on disk, the writes in flight, and the committed state (the table).
 
-An entry is saved when it arrives, and applied when it is committed. After an error of the disk, all is written from memory into new
-files: a second `fsync` of the same file may succeed without the data.
+An entry is saved when it is delivered, and applied when it is committed. After a disk error, the whole state is written
+from memory to new files, because a second `fsync` of the same file may succeed although the data was lost.
 """
 
 from __future__ import annotations
@@ -17,23 +17,26 @@ from quorate.model.store.requests import Refused, TransactionDone
 from .effects import Replace, Save
 from .table import KeyTable
 
-JOURNAL_BYTES_MAX = 4 * 1024 * 1024  # then all is written anew
+JOURNAL_BYTES_MAX = 4 * 1024 * 1024  # A larger journal is compacted by rewriting the whole state.
 _RECORD_BYTES = 16
 
 
 class Saving(msgspec.Struct, frozen=True, kw_only=True):
-    """A write that is on its way to the disk. `length` is that of the log with it. `image` is another node's state. `is_all`: the write is
-    a `Replace`."""
+    """A disk write that is in flight."""
 
-    length: int
+    length: int  # The length of the log including this write.
     began_at: int
-    crew: Crew | None = None
-    image: Image | None = None
-    is_all: bool = False
+    crew: Crew | None = None  # The in-sync replica set that the write saves.
+    image: Image | None = None  # A state that replaces this node's, usually the other node's.
+    is_all: bool = False  # The write is a `Replace`.
 
 
 class StoreLog:
-    """`length` entries have arrived, `saved` of them are on this disk, and `count` are committed. `crew`: as it is on the disk."""
+    """The log and the committed table of one node.
+
+    `length` entries have been delivered, `saved` of them are on disk, and `count` are committed. `crew` is the in-sync
+    replica set as saved on disk.
+    """
 
     def __init__(self, image: Image) -> None:
         self._number = 0
@@ -55,12 +58,14 @@ class StoreLog:
 
     @property
     def waits_since(self) -> int | None:
-        """Since when the disk has owed an answer."""
+        """The start time of the oldest write in flight, or None."""
         return next((saving.began_at for saving in self.saves.values()), None)
 
     @property
     def has_crew_under_way(self) -> bool:
-        """Whether a crew is being saved. Then `crew` is about to change, and no next one can be made from it."""
+        """Whether a replica set is being saved. If so, `crew` is about to change, and the next set cannot be derived
+        from it.
+        """
         return any(saving.crew is not None for saving in self.saves.values())
 
     def image(self) -> Image:
@@ -84,18 +89,18 @@ class StoreLog:
         return Save(number, (Added(self.length, entry),))
 
     def man(self, crew: Crew, now: int) -> Save:
-        """The crew counts when it is saved."""
+        """Start saving a new in-sync replica set. It takes effect once it is on disk."""
         return Save(self._begin(Saving(length=self.length, began_at=now, crew=crew)), (Manned(crew),))
 
     def join(self, image: Image, now: int) -> Replace:
-        """Begin to save another node's state in place of this one's. It counts when it is saved."""
+        """Start saving `image` in place of this node's state. It takes effect once it is on disk."""
         length = image.count + len(image.tail)
         return Replace(
             self._begin(Saving(length=length, began_at=now, image=image, crew=image.crew, is_all=True)), image
         )
 
     def rewrite(self, now: int) -> Replace:
-        """Everything that was on its way, too."""
+        """Start writing the whole state to new files, including the data of all writes in flight."""
         crew = next((saving.crew for saving in reversed(self.saves.values()) if saving.crew is not None), None)
         self.saves.clear()
         self._journal_bytes = 0
@@ -104,15 +109,15 @@ class StoreLog:
 
     @property
     def is_long(self) -> bool:
-        """The journal should begin anew."""
+        """Whether the journal has exceeded its size limit and no write is in flight."""
         return self._journal_bytes > self.journal_bytes_max and not self.saves
 
     def give_up(self) -> None:
-        """What is on its way does not count any more, whether or not it arrives."""
+        """Forget the writes in flight. They are ignored even if they complete."""
         self.saves.clear()
 
     def done(self, number: int) -> Saving | None:
-        """Note that a write has reached the disk, and return it. Returns None if nobody waits for it any more."""
+        """Record that a write has reached the disk, and return it. Return None if the write was abandoned."""
         saving = self.saves.pop(number, None)
         if saving is None:
             return None
@@ -129,7 +134,7 @@ class StoreLog:
         return self._number
 
     def commit(self) -> tuple[Entry, TransactionDone | Refused, list[Event]]:
-        """The next entry."""
+        """Apply the next uncommitted entry to the table. Return the entry, its result and the change events."""
         entry = decode(self._tail.popleft())
         self.count += 1
         return (entry, *self.table.apply(entry))

@@ -1,13 +1,17 @@
-"""The store of one node: `handle(event, now) -> effects`. The other node runs the same.
+"""The state machine of the two-node store: `handle(event, now) -> effects`. Both nodes run the same machine.
 
-Decided here: when a change counts, when this node goes on alone (`crew` has the rule), and how the two bring each other up to date.
+It decides when a change is committed, when this node continues alone, and how the nodes resynchronize. `crew` has the
+rule for continuing alone and defines the terms *replica set* (`Crew`), *unbroken*, *source* and *joiner*. A *view* is
+one membership of the store's process group. A node *steps aside* when it withdraws from the store, because its disk has
+failed or it is leaving, so that the other may continue alone.
 
-* In a view of both, a change counts when both disks have it. A node that is alone waits until the other is surely off; reads and leases
-  go on.
-* When the two meet, each says hello once its disk has answered. The joiner saves the state of the source, then both save the crew of both.
-  No change is accepted meanwhile.
-* After an exception the machine handles nothing more, because it may have applied half an entry. `disabled` takes its place.
-* Every message names its view, and one of another view is ignored.
+* With both nodes in the view, a change is committed when both disks have it. A node that is alone accepts no changes
+  until the other is known to be powered off; reads and leases keep working.
+* When the nodes reconnect, each sends a hello once its disk writes have completed. The joiner saves the source's state,
+  and then both save the two-disk replica set. No change is accepted meanwhile.
+* After an exception the machine handles no more events, because it may have applied half an entry. `disabled` replaces
+  it.
+* Every message carries its view, and messages from another view are ignored.
 
 Invariants: see `simulation/campaigns/store/checks`.
 """
@@ -57,25 +61,29 @@ from .leases import Leases
 from .log import StoreLog
 
 TICK_NS = 250 * MILLISECOND
-HANG_NS = 5 * SECOND  # so long a disk may owe an answer
-LEFT_NS = 15 * SECOND  # by then the commands that ran under the claims of a node that has left have been ended
-DRIFT = 1.01  # how much faster another node's clock may run
+HANG_NS = 5 * SECOND  # A write that takes longer counts as a disk failure.
+# This long after a node has left, the commands that ran under its claims (locks) have been stopped.
+LEFT_NS = 15 * SECOND
+DRIFT = 1.01  # The factor by which the other node's clock may run faster.
 
 
 class Mode(enum.Enum):
-    WAITS = "waits"  # alone; the other is not surely off, or this node may not go on
-    GOING = "going"  # it writes that it goes on alone
-    ALONE = "alone"
-    MEETING = "meeting"
-    BOTH = "both"
-    CLOSED = "closed"  # the other is here, but the values may be older than what was acknowledged
+    WAITS = "waits"  # Alone, but the other node is not known to be off, or this node may not continue.
+    GOING = "going"  # Saving the replica set with which it will continue alone.
+    ALONE = "alone"  # Serving without the other node.
+    MEETING = "meeting"  # Exchanging hellos and state with the other node.
+    BOTH = "both"  # Serving, and replicating to both disks.
+    CLOSED = "closed"  # The other node is present, but the values may lack acknowledged changes.
 
 
 class Store:
-    """The state machine of the store on one node. `image`: what the disk has, `mark`: what the run directory has. `fresh`: a random number
-    below 2**40, another one for each process. `broken`: the files cannot be read, a sentence of `store`; it takes part all the same, so
-    that the other need not wait. `reason`: why nothing can be changed. `is_released`: this node has left the store, and the other goes on
-    without it."""
+    """The state machine of the store on one node.
+
+    - `image` is the state on disk, and `mark` the `UnbrokenMark` in the run directory.
+    - `seed` is a random number below 2**40 that differs for each process.
+    - `broken` is the code of a `store` message if the files cannot be read. The node still joins the group, so that the
+      other node need not wait.
+    """
 
     def __init__(
         self,
@@ -92,36 +100,39 @@ class Store:
         self.node, self.other, self.boot, self.disk = node, other, boot, disk
         self.log, self.leases = StoreLog(image), Leases(now)
         self.clients = StoreClients(node, boot, self.log, self.leases, fresh)
+        # `reason` explains why nothing can be changed.
         self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITS), broken
-        self.is_aside = broken != ""  # from now on the other may go on alone
-        self.is_released = False
+        self.is_aside = broken != ""  # This node has stepped aside, so the other may continue alone.
+        self.is_released = False  # The other node has confirmed that it continues without this one.
         self.known = ManagerKnows()
         is_valid = mark is not None and mark.boot == boot and mark.generation == image.crew.generation
         self.is_unbroken = is_valid
+        # The other node's boot ID at the last hello.
         self._met = mark.met if mark is not None and is_valid else ""
-        self._is_gone = mark is not None and is_valid and mark.is_gone
+        self._is_gone = mark is not None and is_valid and mark.is_gone  # It has stepped aside or is off.
         self._is_off = mark is not None and is_valid and mark.is_off
-        self._held_for_off = ""
+        self._held_for_off = ""  # A boot of the other node that the manager reported as off.
         self._knows_met = False
-        self._knows_commits = False  # which entries count is not on the disk
+        self._knows_commits = False  # The commit position is not stored on disk.
         self._fresh = fresh
         self._view: between.View = ()
-        self._is_both = False  # the view
-        self._is_fork = False  # both have gone on alone
+        self._is_both = False  # The view contains both nodes.
+        self._is_fork = False  # Both nodes have continued alone (split brain).
         self._hellos: dict[str, StoreHello] = {}
         self._owes_hello = False
         self._pieces: list[bytes] = []
-        self._theirs = 0  # entries that the other has on disk
+        self._theirs = 0  # The number of entries on the other node's disk.
         self._number = 0
         self._lost_since: int | None = now
-        self._aside_since = 0  # the other; by the age of the leases
-        self._left_since = 0  # the same: it has left the cluster
-        self._is_broken_since: int | None = None  # the disk
+        self._aside_since = 0  # When the other node stepped aside, as a value of `Leases.age`.
+        self._left_since = 0  # When it left the cluster, on the same clock.
+        self._is_broken_since: int | None = None
         self._disk_why = "disk"
-        self._leaves = ""  # why this node wants to step aside; it can only while the other is here
+        # Why this node wants to step aside. It can do so only while the other node is present.
+        self._leaves = ""
         self._releases: dict[
             tuple[str, str], bytes
-        ] = {}  # the values of claims that the other, disabled store has released
+        ] = {}  # The values of the claims that the other node's disabled store has released.
         self._has_failed = False
         self._out: list[Effect] = []
         self._follow_leases()
@@ -136,13 +147,13 @@ class Store:
 
     @property
     def is_readable(self) -> bool:
-        """The committed values are known here, and everything that anybody was told is on this disk."""
+        """Whether this node knows the committed values, and its disk has every change that any client has seen."""
         return not self.is_aside and (self.is_open or (self.is_unbroken and self._knows_commits))
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         if self._has_failed:
             raise RuntimeError("the store's machine is used after an exception")
-        self._has_failed = True  # until this call returns
+        self._has_failed = True  # Cleared when this call returns normally.
         self.leases.pass_time(now)
         match event:
             case Viewed():
@@ -173,12 +184,12 @@ class Store:
 
     @property
     def is_renewable(self) -> bool:
-        """All leases of this boot are known here."""
+        """Whether this node knows all leases of its current boot."""
         return not self.is_aside and (self.is_open or self.is_unbroken)
 
     @property
     def closed(self) -> str:
-        """Why nothing can be answered; "": it can be, or only has to be waited for."""
+        """The reason why no request can be answered, or "" if requests can be answered now or after a wait."""
         if self.is_aside or self.mode is Mode.CLOSED:
             return self.reason
         if (
@@ -223,10 +234,10 @@ class Store:
         self._out.append(Send(hello))
 
     def _meet(self, now: int) -> None:
-        """Both have said hello. Both come to the same conclusion."""
+        """Decide from the two hellos how to resynchronize. Both nodes reach the same conclusion."""
         mine, theirs = self._hellos[self.node], self._hellos[self.other]
         if mine.held_for_off == theirs.boot:
-            self.mode = Mode.WAITS  # and goes on alone
+            self.mode = Mode.WAITS  # This node will continue alone.
             self._note("warning", "shunned", node=self.other)
             return
         self._met, self._knows_met, self._is_gone, self._held_for_off = (
@@ -236,11 +247,11 @@ class Store:
             "",
         )
         self._is_off = False
-        self._told(self.known)  # it may have come since the hello
+        self._told(self.known)  # The report may have arrived after the hello.
         if theirs.is_aside and not mine.is_aside:
             if (
                 theirs.crew.disks == (theirs.disk,) and theirs.crew.generation > mine.crew.generation
-            ):  # it has gone on without this disk
+            ):  # It has continued without this disk.
                 self.mode, self.reason = Mode.CLOSED, "may-be-old"
                 self._set_unbroken(False)
                 return
@@ -274,7 +285,7 @@ class Store:
             self._joined()
 
     def _objection(self, mine: StoreHello, theirs: StoreHello, source: StoreHello, joiner: StoreHello) -> str:
-        """Why the two cannot open; "": they can."""
+        """Return the reason why the two nodes cannot open the store, or "" if they can."""
         if theirs.held_for_off == mine.boot:
             return "held-for-off"
         if mine.is_aside:
@@ -295,7 +306,7 @@ class Store:
             )
 
     def _joined(self) -> None:
-        """Tell the other node that this one has the state of the source on disk."""
+        """Tell the other node that this one has the source's state on disk."""
         if self.log.crew.disks == self._pair():
             self._set_unbroken(True)
         self._out.append(Send(Have(view=self._view, crew=self.log.crew)))
@@ -355,7 +366,7 @@ class Store:
             if is_aside:
                 self.is_aside, self.is_released, self.reason = False, False, ""
             if is_aside or (self.mode is Mode.MEETING and not self._owes_hello):
-                self._out.append(Rejoin())  # what was to be saved for the view is not
+                self._out.append(Rejoin())  # The writes for this view were lost.
         if saving.image is not None:
             self._adopted(counted, lineage)
         if saving.crew is not None:
@@ -367,16 +378,18 @@ class Store:
             self._commit(min(self._theirs, self.log.saved))
 
     def _join(self, image: Image, now: int) -> None:
-        """Those of the values here that the source's were not made from are kept for people first."""
+        """Start adopting the source's state. If that discards local values from which it was not derived, save a copy
+        for the operator first.
+        """
         own = values_of(self.log.table.rows)
         if own and own != values_of(image.rows) and (self._is_fork or image.accepted != self.log.accepted):
             self._out.append(KeepValues(self.log.image()))
         self._out.append(self.log.join(image, now))
 
     def _adopted(self, counted: int, lineage: Crew) -> None:
-        """The state of the source has taken the place of this node's."""
+        """Update clients, commit position and leases after the source's state has replaced this node's."""
         self._out += [StartedAnew(), *self.clients.forget_places()]
-        if lineage == self.log.crew:  # what was committed here is committed there
+        if lineage == self.log.crew:  # Whatever was committed here is also committed at the source.
             self._commit(min(counted, self.log.length))
         self._follow_leases()
 
@@ -386,10 +399,10 @@ class Store:
             self._set_unbroken(True)
             self._begin_open()
             self._note("notice", "alone", node=self.other)
-            if self._is_both:  # the other has stepped aside, and may wait for this
+            if self._is_both:  # The other node has stepped aside and may be waiting for this message.
                 self._out.append(Send(Have(view=self._view, crew=new)))
         elif not has_image and len(new.disks) < 2:
-            self._set_unbroken(self.is_unbroken)  # of another generation now
+            self._set_unbroken(self.is_unbroken)  # Rewrite the mark with the new generation.
         elif has_image:
             if self.mode is Mode.MEETING and len(self._hellos) == 2:
                 self._joined()
@@ -407,11 +420,12 @@ class Store:
             return
         self._note("error", "disk-error", cause=event.why)
         if not saving.is_all:
-            self._out.append(self.log.rewrite(now))  # a second fsync may succeed without the data
+            self._out.append(self.log.rewrite(now))  # A second fsync may succeed although the data was lost.
             return
         self._disk_failed(event.code, now)
 
     def _watch_disk(self, now: int) -> None:
+        """Detect a hung write, retry a failed disk, or compact the journal."""
         since = self.log.waits_since
         if since is not None and now - since >= HANG_NS:
             self._disk_failed("disk-slow", now)
@@ -422,7 +436,7 @@ class Store:
             self._out.append(self.log.rewrite(now))
 
     def _disk_failed(self, why: str, now: int) -> None:
-        """The other may go on alone, if its disk has all that this one has."""
+        """Abandon the writes in flight, and step aside if the other node's disk has everything that this one has."""
         if self.reason == self._disk_why:
             self.reason = why
         self._disk_why = why
@@ -434,7 +448,10 @@ class Store:
             self._step_aside(why, now)
 
     def _told(self, known: ManagerKnows) -> None:
-        """A boot that is off stays off, whatever comes later: so this cannot race with a view."""
+        """Record the manager's report about the other node.
+
+        A boot that is off stays off whatever happens later, so this cannot race with a view change.
+        """
         if known.has_left and not self.known.has_left:
             self._left_since = self.leases.age
         self.known = known
@@ -453,7 +470,9 @@ class Store:
         self._set_unbroken(self.is_unbroken)
 
     def _on_release(self, message: between.ReleaseClaim, now: int) -> None:
-        """Delete a claim for the other node, whose store is disabled. If that is not possible now, its holder asks again."""
+        """Delete a claim for the other node, whose store is disabled. If that is not possible now, the holder will
+        retry.
+        """
         if (
             self.mode is not Mode.ALONE
             or self._is_broken_since is not None
@@ -476,11 +495,13 @@ class Store:
                 self._out.append(Send(between.ClaimReleased(view=self._view, name=name, holder=holder, node=node)))
 
     def _may_step_aside(self) -> bool:
-        """The other one hears it, and may have all that this disk has."""
+        """Return whether the other node would receive the message, and can have everything that this disk has."""
         return self.mode is Mode.BOTH or (self.mode is Mode.MEETING and self.log.crew.disks != (self.disk,))
 
     def _step_aside(self, why: str, now: int) -> None:
-        """The mark goes first: the other may go on as soon as it hears this."""
+        """Withdraw from the store. The mark is deleted first, because the other node may continue as soon as it gets
+        the message.
+        """
         self.mode, self.is_aside, self.reason = Mode.CLOSED, True, why
         self._set_unbroken(False)
         if self._owes_hello:
@@ -497,19 +518,22 @@ class Store:
         self._out.append(SetMark(mark if self.is_unbroken else None))
 
     def why_no_loss(self) -> str:
-        """Why a person cannot accept a loss here now; "": that is possible."""
+        """Return the reason why an operator cannot accept data loss on this node now, or "" if that is possible."""
         if self.is_open:
             return "is-open"
         if self.is_aside:
             return self.reason
-        if self.mode in (Mode.MEETING, Mode.GOING):  # the values of a healthy node would be given up
+        if self.mode in (Mode.MEETING, Mode.GOING):  # A healthy node's values would be discarded.
             return "meeting" if self.mode is Mode.MEETING else "starting"
-        if self.mode is Mode.CLOSED and not self.log.crew.disks:  # the other one has values, and this disk has none
+        # The other node has values and this disk has none.
+        if self.mode is Mode.CLOSED and not self.log.crew.disks:
             return self.reason
         return "" if self.known.may_take_over else "no-right" if self.known.is_off else "not-off"
 
     def _accept_loss(self, event: AcceptLoss, now: int) -> None:
-        """The later decision wins: the generation jumps to the time."""
+        """Make this disk's values authoritative. The generation jumps to the current time, so that the later of two
+        such decisions wins.
+        """
         if self.why_no_loss():
             return
         image = self.log.image()
@@ -522,10 +546,10 @@ class Store:
         if self.mode is Mode.WAITS:
             self.mode = Mode.GOING
         else:
-            self._out.append(Rejoin())  # and then it is the source
+            self._out.append(Rejoin())  # This node will then be the source.
 
     def _open(self, now: int) -> None:
-        """Both have the same state and the crew of both on disk."""
+        """Open the store on both nodes, which now have the same state and the two-disk replica set on disk."""
         self.mode = Mode.BOTH
         self._theirs = self.log.length
         self._begin_open()
@@ -556,7 +580,7 @@ class Store:
             self._out += self.clients.committed(self.log.count, done)
 
     def _follow_leases(self) -> None:
-        """Those of this boot in the values that the disk has, or another node has sent."""
+        """Track this boot's leases in a state that was read from disk or received from the other node."""
         for lease in self.log.table.leases.values():
             self._count(lease)
         for entry in self.log.uncommitted():
@@ -572,6 +596,7 @@ class Store:
             self.leases.add(lease)
 
     def _go_on(self, now: int) -> None:
+        """Do all work that has become possible. This runs after every event."""
         if self._leaves and self.mode is Mode.BOTH:
             self._step_aside(self._leaves, now)
         if self._owes_hello and (self.is_aside or (not self.log.saves and self._is_broken_since is None)):
@@ -591,7 +616,7 @@ class Store:
         return self._is_gone and self.known.may_take_over and is_entitled and not self.is_aside and is_disk_ready
 
     def why_not(self) -> str:
-        """Why nothing can be changed now; "": it can."""
+        """Return the reason why nothing can be changed now, or "" if changes are possible."""
         if self._is_broken_since is not None:
             return self._disk_why
         if self.is_open:
@@ -599,7 +624,7 @@ class Store:
         return self.closed or ("meeting" if self.mode is Mode.MEETING else "no-right" if self._is_gone else "not-off")
 
     def _end_leases(self, now: int) -> None:
-        due = self.leases.due()[:LEASES_MAX]  # the others with the next tick: an entry has a limited size
+        due = self.leases.due()[:LEASES_MAX]  # An entry's size is limited, so the rest expire on the next tick.
         for number in due:
             self.leases.ends(number)
         over = [lease.number for lease in self.log.table.leases.values() if self._is_over(lease)]
@@ -610,15 +635,18 @@ class Store:
             self.clients.waiting.append(OpenChange(0, LeasesEnded((*due, *over)), now))
 
     def _is_over(self, lease: Lease) -> bool:
-        """Whether a lease of another boot is over. The two nodes never compare their clocks, but for a node that stepped aside and goes on
-        running."""
+        """Return whether a lease of another boot has ended.
+
+        The nodes rely on each other's clock rate only if one has stepped aside and keeps running.
+        """
         if lease.node == self.node:
             return lease.boot != self.boot
         if lease.node != self.other or self.mode is not Mode.ALONE:
-            return False  # it ends those of its former boots itself
+            return False  # The other node ends the leases of its earlier boots itself.
         if self._is_off or self._met not in ("", lease.boot):
             return True
-        if not lease.ttl_ms:  # a node whose disk has failed keeps its claims, and its commands end only when it leaves
+        # A node whose disk has failed keeps its claims. Its commands stop only when it leaves.
+        if not lease.ttl_ms:
             has_left = self.known.has_left and self.known.boot == lease.boot
             return has_left and self.leases.age - max(self._aside_since, self._left_since) > LEFT_NS
         return self.leases.age - self._aside_since > lease.ttl_ms * MILLISECOND * DRIFT

@@ -1,12 +1,14 @@
-"""The committed values of the store: both nodes apply the same entries in the same order, and so have the same table.
+"""The committed key-value table of the store. Both nodes apply the same entries in the same order, and so have the same
+table.
 
-Decided here: what an entry does, and what is refused because the store is full or a lease is gone. Source: the semantics of etcd's API,
-version 3 (revisions, transactions, leases). Other than there, a lease is known only while a key has it: who asks again and again for a
-claim that another node has would fill the store with leases. The node of a lease keeps it for as long as it lasts (`Leases`).
+This module defines what an entry does, and refuses entries if the store is full or a lease is gone. Source: the
+semantics of the etcd v3 API (revisions, transactions, leases). Unlike in etcd, the table keeps a lease only while a key
+uses it. Otherwise a client that keeps asking for a claim (lock) that another node holds would fill the store with
+leases. The node that granted a lease tracks it until it ends (`Leases`).
 
-The cost of an entry is that of its operations plus the rows that it deletes: no operation visits a row that it leaves as it is. The number
-of operations is limited before the entry is logged (`clients`), and never here. An entry that an earlier release has logged must have the
-same result on every node.
+The cost of an entry is proportional to its operations plus the rows that it deletes: no operation visits a row that it
+leaves unchanged. The number of operations is limited before the entry is logged (`clients`), never here, because an
+entry that an earlier release logged must have the same result on every node.
 """
 
 from __future__ import annotations
@@ -39,10 +41,12 @@ from quorate.model.store.won import Won
 
 from . import claims
 
-_KEY_BYTES = 64  # what a row takes beside key and value, about
+_KEY_BYTES = 64  # Approximate, in addition to key and value.
 
 
 class KeyTable:
+    """The rows and leases at one revision, with indexes for range reads and lease expiry."""
+
     def __init__(self, image: Image) -> None:
         self.revision = image.revision
         self.rows = dict(image.rows)
@@ -50,11 +54,13 @@ class KeyTable:
         self._bytes = sum(_size(key, row.value) for key, row in self.rows.items())
         self._leased_bytes = sum(_size(key, row.value) for key, row in self.rows.items() if row.lease)
         self._sorted_keys = sorted(self.rows)
-        self._keys_of = defaultdict[int, set[bytes]](set)  # by lease; 0 has the keys without one
+        self._keys_of = defaultdict[int, set[bytes]](set)  # By lease ID; 0 has the keys without a lease.
         for key, row in self.rows.items():
             self._keys_of[row.lease].add(key)
+        # A restore in progress: its ID, the number of parts received, and their rows.
         self.restore, self.parts, self.coming = image.restore, image.parts, dict(image.coming)
         self._coming_bytes = sum(_size(*row) for row in self.coming.items())
+        # Leased keys that were created in a race, such as leader keys and claims.
         self._won = {key for key, row in self.rows.items() if row.is_won}
 
     def image(
@@ -76,6 +82,9 @@ class KeyTable:
         )
 
     def found(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
+        """Return the rows from `key` up to but excluding `end`. An empty `end` selects only `key`, and a zero byte all
+        keys from there on.
+        """
         if not end:
             return ((key, self.rows[key]),) if key in self.rows else ()
         keys = self._sorted_keys
@@ -88,18 +97,18 @@ class KeyTable:
         return self._bytes
 
     def in_use(self, node: str) -> str:
-        """A key that a program of this node keeps by a lease; "" if there is none."""
+        """Return a key that a program on `node` holds with a lease, or "" if there is none."""
         mine = {lease.number for lease in self.leases.values() if lease.node == node}
         found = min((key for key, row in self.rows.items() if row.lease in mine), default=b"")
         return found.decode(errors="replace")
 
     def won(self, node: str) -> Won:
-        """What a node has won in the store by its leases."""
+        """Return how many contested keys a node holds by its leases, and whether it holds any claim (0 or 1)."""
         claimed = sum(is_within(key, claims.PREFIX, claims.END) for key in self._won_by(node))
         return Won(len(self._won_by(node)) - claimed, min(claimed, 1))
 
     def won_by_programs(self, node: str) -> list[bytes]:
-        """Keys, without the claims."""
+        """Return the contested keys that a node holds, excluding claims."""
         return [key for key in self._won_by(node) if not is_within(key, claims.PREFIX, claims.END)]
 
     def _won_by(self, node: str) -> list[bytes]:
@@ -107,7 +116,9 @@ class KeyTable:
         return [key for key in self._won if self.rows[key].lease in mine]
 
     def apply(self, entry: Entry) -> tuple[TransactionDone | Refused, list[Event]]:
-        """The same on both nodes. An entry that changes nothing takes no revision."""
+        """Apply an entry deterministically, and return its result and change events. An entry that changes nothing uses
+        no revision.
+        """
         events: list[Event] = []
         if isinstance(entry, Transacted):
             if why := self._objection(entry):
@@ -137,7 +148,10 @@ class KeyTable:
         return msgspec.structs.replace(done, revision=self.revision), events
 
     def _refill(self, part: Refill, events: list[Event]) -> str:
-        """Keys with a lease belong to programs that run: they stay, whatever the backup says. Returns why it was refused."""
+        """Apply one part of a restore. Return the reason if it is refused, otherwise "".
+
+        Keys with a lease belong to running programs, so they are kept whatever the backup contains.
+        """
         if part.place == 0:
             self.restore, self.parts, self.coming, self._coming_bytes = part.restore, 0, {}, 0
         elif (part.restore, part.place) != (self.restore, self.parts):
@@ -238,7 +252,10 @@ class KeyTable:
 
 
 def _is_raced_for(key: bytes, absent: Container[bytes]) -> bool:
-    """Patroni's first primary takes its key without a condition, when it has made the database."""
+    """Return whether clients compete for this key: it is created only if absent, or it is a leader key.
+
+    Patroni's first primary writes its leader key unconditionally, after it has created the database.
+    """
     return key in absent or key.endswith(b"/leader")
 
 
@@ -254,7 +271,7 @@ def _puts(do: Transaction) -> Iterator[Put]:
 
 
 def leases_of(do: Transaction) -> set[int]:
-    """The numbers of those that it uses."""
+    """Return the IDs of the leases that the transaction uses."""
     return {put.lease for put in _puts(do) if put.lease}
 
 

@@ -1,5 +1,6 @@
-"""An update of the nodes, one after the other (docs/decisions/0410).
+"""Rolling updates, which patch the cluster's nodes one at a time (docs/decisions/0410).
 
-The DC takes the run from step to step (`steps`), by what it sees (`sight`). People begin, resume and abandon it (`wishes`). The updater of
-each node does the work there (`updater`). `core/manager/updating` connects them with the log.
+The DC advances an update run from step to step (`steps`), based on a snapshot of the cluster state (`sight`). Operators
+start, resume and abandon a run (`wishes`). Each node's updater does the local work (`updater`). `core/manager/updating`
+connects these parts to the replicated log.
 """

@@ -1,4 +1,6 @@
-"""What the next step of an update depends on, read from the replicated state. Nothing is decided here."""
+"""Collects from the replicated state the facts that the next step of a rolling update depends on. `steps` makes the
+decisions.
+"""
 
 from __future__ import annotations
 
@@ -19,31 +21,30 @@ _FAILURES = "fail-count-"
 
 
 class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """The facts about the cluster on which the next step of an update depends. `nodes`: members and remote nodes; `boots`: of those that
-    are here. `active`: the primitives that may run on each node. `failures`: (node, primitive) that nobody has cleaned up. `words`: told in
-    the node's present boot. `is_idle`: the DC has nothing left to do. `waited_s`: since this DC has first seen the present step. `minute`:
-    of the local day."""
+    """A snapshot of the cluster, for deciding the next step of an update."""
 
-    nodes: tuple[str, ...]
-    boots: dict[str, str]
+    nodes: tuple[str, ...]  # Cluster members and remote nodes.
+    boots: dict[str, str]  # The boot ID of each node that is online.
     remotes: tuple[str, ...] = ()
-    fenced: tuple[str, ...] = ()  # at this moment
-    active: dict[str, tuple[str, ...]] = {}
-    failures: tuple[tuple[str, str], ...] = ()
+    fenced: tuple[str, ...] = ()  # Nodes that are being fenced now.
+    active: dict[str, tuple[str, ...]] = {}  # The primitives that may be running on each node.
+    failures: tuple[tuple[str, str], ...] = ()  # (node, primitive) failures that have not been cleaned up.
+    # The result that each node's updater has reported during its current boot.
     words: dict[str, OrderResult] = {}
-    is_maintained: bool = False
-    is_idle: bool = True
-    waited_s: int = 0
-    wall: int = 0
-    minute: int = 0
+    is_maintained: bool = False  # The cluster is in maintenance mode.
+    is_idle: bool = True  # The DC has no actions left to run.
+    waited_s: int = 0  # The time since this DC first saw the current step.
+    wall: int = 0  # Wall-clock seconds.
+    minute: int = 0  # The minute of the local day.
 
     @property
     def serving(self) -> tuple[str, ...]:
+        """The primitives that are active on any node."""
         return tuple(sorted({name for names in self.active.values() for name in names}))
 
 
 def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
-    """(node, primitive), of resources that still exist."""
+    """Return the (node, primitive) pairs that have a fail count, for resources that are still configured."""
     found = {
         (state.get("uname", ""), name.removeprefix(_FAILURES).partition("#")[0].partition(":")[0])
         for state in cib.status.iterchildren("node_state")
@@ -54,6 +55,7 @@ def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
 
 
 def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderResult]:
+    """Return the result that each node's updater has reported during the node's current boot."""
     boots = state.boot_ids
     told = {name: read_word(known_attribute(state.cib, name, WORD)) for name in nodes}
     return {name: word for name, word in told.items() if word is not None and word.boot_id == boots.get(name)}
@@ -68,9 +70,12 @@ def sight_of(
     is_idle: bool,
     waited_s: int = 0,
 ) -> UpdateFacts:
-    """Read from the state what the next step of an update depends on. `online` are the members that have the state of this view. Others may
-    be here, too: for a moment after each change of the view, and while their manager is replaced. `now` is in wall seconds, with their
-    zone."""
+    """Return the facts that the next step of an update depends on.
+
+    `online` are the members that have the replicated state of the current view (membership). Other members can be
+    present too: briefly after each membership change, and while their manager restarts. `now` is in wall-clock seconds
+    and carries its time zone.
+    """
     cib, boots = state.cib, state.boot_ids
     remotes = remote_nodes(cib)
     present = [name for name in members if is_present(state.presence(name))]

@@ -1,10 +1,14 @@
-"""The steps of an update: `following(updates, sight)` is what the DC writes next, or None while it waits.
+"""The state machine of a rolling update: `next_state(updates, facts)` returns what the DC writes next, or None while it
+waits.
 
-Decided here: when a step is over, what counts as a doubt, and whose turn it is to reboot. A step is written before anybody acts on it, and
-each may be repeated, so a new DC goes on from the state alone.
+A *run* is one update of the cluster, and a *turn* is one node's part of it. Entering a step issues a numbered *order*,
+which the nodes' updaters execute and answer with an `OrderResult`. This module decides when a step is complete, which
+problems stop the run, and which node may reboot next. A step is written to the log before any node acts on it, and
+every step can be repeated, so a new DC continues from the replicated state alone.
 
-A doubt about the node itself stops the run at once, and the node stays empty. A doubt about anything else takes no further node out. One
-that is out already is brought back first, because the cluster needs it.
+A problem with the node being updated stops the run at once, and that node stays drained. After any other problem
+(`run.doubt`), no further node is drained. A node that is already drained is brought back first, because the cluster
+needs it.
 """
 
 from __future__ import annotations
@@ -32,15 +36,15 @@ from quorate.model.update import (
 
 from .sight import UpdateFacts
 
-ANSWER_S = 90  # an updater looks every few seconds
-PLAN_S = 1800  # after which a plan that nobody has answered is dropped
-REBOOT_S = 900  # after which a reboot of the system holds nobody up any more
-TURN_MINUTES_MIN = 5  # of the window, for a node
+ANSWER_S = 90  # An updater polls every few seconds.
+PLAN_S = 1800  # A plan that has not been confirmed by then is dropped.
+REBOOT_S = 900  # After this time, a reboot that the system requested no longer blocks others.
+TURN_MINUTES_MIN = 5  # The part of the maintenance window that one node needs at least.
 NOTES_MAX = 10
 
 
 def following(updates: Updates, sight: UpdateFacts) -> Updates | None:
-    """The state of the updates after the next step, without a new serial; None while the DC waits."""
+    """Return the update state after the next step, with its serial unchanged, or None while the DC waits."""
     if updates.rebooting is not None:
         return _rebooted(updates, updates.rebooting, sight)
     if (granted := _reboot_turn(updates, sight)) is not None:
@@ -55,7 +59,7 @@ def following(updates: Updates, sight: UpdateFacts) -> Updates | None:
 
 
 def with_run(updates: Updates, run: UpdateRun) -> Updates:
-    """One that is over is remembered, unless it was only a plan."""
+    """Return the update state with this run. A finished run moves to the history, unless it was only a plan."""
     if run.step not in (UpdateStep.DONE, UpdateStep.ABANDONED):
         return replace(updates, run=run)
     kept = replace(run, boots={}, serving=(), emptied="", doubt="")
@@ -65,16 +69,19 @@ def with_run(updates: Updates, run: UpdateRun) -> Updates:
 
 
 def enter(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
+    """Return the run in a new step, with a new order number."""
     return replace(run, step=step, order=run.order + 1, step_at=wall, **changes)
 
 
 def _turned(run: UpdateRun, **changes: Any) -> UpdateRun:
-    """The run with the present turn changed."""
+    """Return the run with these changes applied to the current node's turn."""
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
 def _stop(run: UpdateRun, sight: UpdateFacts, cause: Said, *, keeps_empty: bool = False) -> UpdateRun:
-    """The run, stopped for this cause, or abandoned if it was ending. `keeps_empty`: the doubt is about the node itself."""
+    """Return the run stopped for this cause, or abandoned if it was already ending. Set `keep_drained` if the node
+    itself has the problem.
+    """
     stops = (*run.stops, cause)[-STOPS_MAX:]
     if run.is_ending and not keeps_empty:
         return enter(run, UpdateStep.ABANDONED, sight.wall, stops=stops)
@@ -90,7 +97,7 @@ def _stop(run: UpdateRun, sight: UpdateFacts, cause: Said, *, keeps_empty: bool 
 
 
 def _word(run: UpdateRun, sight: UpdateFacts, node: str) -> OrderResult | None:
-    """About the present order."""
+    """Return the node's result for the current order, or None."""
     word = sight.words.get(node)
     return word if word is not None and word.key == run.key else None
 
@@ -104,8 +111,11 @@ def _problem(word: OrderResult) -> str:
 
 
 def trouble(sight: UpdateFacts, boots: Mapping[str, str] | None = None, but: str = "") -> Said:
-    """What is wrong in the cluster; "" when nothing is. `boots`: as they were. `but`: a node that is judged elsewhere. The connection of a
-    remote node may be down for a moment while it moves."""
+    """Return the first problem in the cluster, or "" if there is none.
+
+    `boots` are the expected boot IDs. `except_node` is checked elsewhere. A missing remote node counts only once the
+    cluster is idle, because its connection may be down briefly while it moves.
+    """
     for name in sight.nodes:
         if name == but:
             continue
@@ -122,13 +132,13 @@ def trouble(sight: UpdateFacts, boots: Mapping[str, str] | None = None, but: str
 
 
 def _down(run: UpdateRun, sight: UpdateFacts) -> tuple[str, ...]:
-    """What ran when the turn began, and runs nowhere though the cluster is at rest."""
+    """Return the services that ran when the turn began and run nowhere now that the cluster is idle."""
     serving = {*sight.serving, *run.options.may_stop, run.node}
     return tuple(name for name in run.serving if name not in serving) if sight.is_idle else ()
 
 
 def _of_the_node(run: UpdateRun, sight: UpdateFacts) -> Said:
-    """What is wrong with a patched node that was back."""
+    """Return the problem with the updated node since it rejoined, or ""."""
     if sight.boots.get(run.node) != run.boots.get(run.node) and (sight.is_idle or run.node not in sight.remotes):
         return say("update.lost-again", node=run.node)
     failed = next((resource for node, resource in sight.failures if node == run.node), "")
@@ -136,13 +146,16 @@ def _of_the_node(run: UpdateRun, sight: UpdateFacts) -> Said:
 
 
 def _doubted(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
-    """The run with a first doubt about the other nodes, or None if there is no such doubt."""
+    """Return the run with its first problem on another node recorded, or None if there is nothing new to record."""
     doubt = "" if run.doubt else trouble(sight, run.boots, but=run.node)
     return replace(run, doubt=doubt) if doubt else None
 
 
 def _answers(run: UpdateRun, sight: UpdateFacts) -> dict[str, OrderResult] | UpdateRun | None:
-    """The words of all nodes that are left, when all have done the step; or the run, stopped; or None while it waits."""
+    """Return the results of all remaining nodes once all have completed the step.
+
+    Return the stopped run if a node has failed, or None while results are outstanding.
+    """
     words = {}
     for turn in run.left:
         word = _word(run, sight, turn.node)
@@ -156,7 +169,7 @@ def _answers(run: UpdateRun, sight: UpdateFacts) -> dict[str, OrderResult] | Upd
 
 
 def _unanswered(run: UpdateRun, sight: UpdateFacts, node: str, word: OrderResult | None) -> Said:
-    """Why the work of a node that stays in the cluster has come to nothing; "" while it has not."""
+    """Return why an order has failed or timed out on a node that stays in the cluster, or "" if it has not."""
     if word is None:
         return say("update.silent", node=node) if sight.waited_s > ANSWER_S else ""
     if word.outcome == "failed":
@@ -169,6 +182,7 @@ def _unanswered(run: UpdateRun, sight: UpdateFacts, node: str, word: OrderResult
 
 
 def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait until every node has reported its available package updates."""
     words = _answers(run, sight)
     if not isinstance(words, dict):
         return words
@@ -183,25 +197,29 @@ def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def _fetching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait until every node has downloaded its packages."""
     words = _answers(run, sight)
     return enter(run, UpdateStep.WAITING, sight.wall, is_fetched=True) if isinstance(words, dict) else words
 
 
 def minutes_left(between: tuple[int, int], minute: int) -> int:
-    """The minutes that are left of the time window; 0 outside of it."""
+    """Return the minutes left in the maintenance window, or 0 outside it."""
     start, end = between
     length, passed = (end - start) % DAY_MINUTES, (minute - start) % DAY_MINUTES
     return max(0, length - passed)
 
 
 def _minutes_needed(run: UpdateRun) -> int:
-    """The minutes that a node's turn needs: as long as the slowest node so far, but never more than a window that has just opened."""
+    """Return the minutes that a turn needs: as many as the slowest node so far, but few enough to fit in a window that
+    has just opened.
+    """
     assert run.options.between is not None
     longest = max((turn.ended_at - turn.began_at for turn in run.turns if turn.is_done and turn.began_at), default=0)
     return min(max(TURN_MINUTES_MIN, longest // 60 + 1), minutes_left(run.options.between, run.options.between[0]) - 1)
 
 
 def _waiting(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Start the next node's turn once the window is open and the cluster is healthy and idle, or finish the run."""
     turn = next((each for each in run.left if each.is_suspect), None) or next(
         (each for each in run.left if each.has_work), None
     )
@@ -242,10 +260,12 @@ def _waiting(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def _is_suspect(run: UpdateRun) -> bool:
+    """Return whether an installation has been ordered on the current node and has not been verified yet."""
     return run.turn is not None and run.turn.is_suspect
 
 
 def _clearing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait until the node's updater reports that the node may be drained."""
     word = _word(run, sight, run.node)
     if cause := trouble(sight, run.boots) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=bool(run.emptied))
@@ -257,6 +277,7 @@ def _clearing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def _emptying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait until the node is drained and its services run elsewhere."""
     cause = trouble(sight, run.boots)
     if not cause and (down := _down(run, sight)):
         cause = say("update.no-place", services=down, node=run.node)
@@ -268,11 +289,12 @@ def _emptying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def is_back(run: UpdateRun, word: OrderResult) -> bool:
-    """A node that has rebooted tells so in another boot than that of its order."""
+    """Return whether the node is back. If it has rebooted, the result must come from a newer boot than the order."""
     return not word.has_rebooted or word.boot_id != run.boots.get(run.node)
 
 
 def _installing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait for the result of the installation and of any reboot."""
     node, word = run.node, _word(run, sight, run.node)
     outcome = word.outcome if word is not None else ""
     if word is not None and outcome == "done" and is_back(run, word):
@@ -286,7 +308,7 @@ def _installing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     if outcome == "skipped":
         is_whole = (
             not run.stops and run.turn is not None and not run.turn.interruptions
-        )  # else an earlier try may have left something
+        )  # Otherwise an earlier attempt may have left changes behind.
         untouched = _turned(run, is_suspect=False) if is_whole else run
         cause = run.doubt or say("update.was-abandoned" if run.is_ending else "update.booted", node=node)
         return _stop(untouched, sight, cause, keeps_empty=not is_whole)
@@ -296,12 +318,14 @@ def _installing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def late(run: UpdateRun, sight: UpdateFacts) -> UpdateRun:
-    """Stop the run because its node is late. The node stays empty when it comes after all."""
+    """Stop the run because its node has timed out. The node stays drained if it returns later."""
     return _stop(run, sight, say("update.late", node=run.node, seconds=run.options.timeout_s), keeps_empty=True)
 
 
 def _once_more(run: UpdateRun, sight: UpdateFacts, word: OrderResult) -> UpdateRun | None:
-    """A new order, for its present boot: the package manager completes what it had begun."""
+    """Repeat an interrupted installation once, with a new order for the node's current boot, so that the package
+    manager completes it.
+    """
     assert run.turn is not None
     if run.turn.interruptions or run.doubt or run.is_ending:
         return _stop(run, sight, say("update.interrupted", node=run.node), keeps_empty=True)
@@ -313,6 +337,7 @@ def _once_more(run: UpdateRun, sight: UpdateFacts, word: OrderResult) -> UpdateR
 
 
 def _checking(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait for the checks on the updated node, then let it run resources again."""
     word = _word(run, sight, run.node)
     if cause := _of_the_node(run, sight) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=True)
@@ -324,6 +349,7 @@ def _checking(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def _returning(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Wait until the cluster is idle after the node's return."""
     if cause := _of_the_node(run, sight):
         return _stop(run, sight, cause, keeps_empty=True)
     if sight.is_idle:
@@ -334,6 +360,7 @@ def _returning(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def _watching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Watch the node and the services for the configured time, then complete the turn."""
     word = _word(run, sight, run.node)
     if cause := _of_the_node(run, sight) or (_unanswered(run, sight, run.node, word) if run.options.check else ""):
         return _stop(run, sight, cause, keeps_empty=True)
@@ -356,6 +383,7 @@ def _watching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 
 
 def _finishing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+    """Complete the run once the cluster is idle and all services still run."""
     down = _down(run, sight)
     if cause := trouble(sight, run.boots) or (say("update.down", services=down) if down else ""):
         return _stop(replace(run, turns=tuple(map(_untried, run.turns))), sight, cause)
@@ -367,7 +395,7 @@ def _untried(turn: Turn) -> Turn:
 
 
 def _stopped(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
-    """A node whose packages are complete is better than none."""
+    """Put a drained node back in service if its packages are fully installed and a service is down without it."""
     is_usable = run.emptied in sight.boots and run.turn is not None and run.turn.is_installed
     return _turned(replace(run, emptied=""), is_tried=False) if is_usable and _down(run, sight) else None
 
@@ -388,7 +416,9 @@ _STEPS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | None]] =
 
 
 def _reboot_turn(updates: Updates, sight: UpdateFacts) -> Updates | None:
-    """One node at a time, while all are here and no node of a run is out."""
+    """Allow one node to reboot on its own request, if all nodes are online and the run has not taken any out of
+    service.
+    """
     run = updates.run
     if run is not None and (run.emptied or run.step not in (*AT_REST, UpdateStep.WAITING, UpdateStep.PLANNED)):
         return None
@@ -399,5 +429,6 @@ def _reboot_turn(updates: Updates, sight: UpdateFacts) -> Updates | None:
 
 
 def _rebooted(updates: Updates, rebooting: Rebooting, sight: UpdateFacts) -> Updates | None:
+    """Clear the reboot permission once the node is back or has timed out. Return None until then."""
     is_here = sight.boots.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and sight.is_idle
     return replace(updates, rebooting=None) if is_here or sight.waited_s > REBOOT_S else None

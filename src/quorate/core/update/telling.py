@@ -1,4 +1,4 @@
-"""An update in a sentence: for `crm_mon`, the console, the log and alerts."""
+"""Describes the status of a rolling update in one localized message, for `crm_mon`, the console, the log and alerts."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ from quorate.model.words import readable
 
 
 def cause_of(run: UpdateRun) -> Said:
-    """The cause of the run's last stop. A later release may have written it."""
+    """Return the cause of the run's last stop. If a later release wrote a message that this one does not know, return
+    its code.
+    """
     last = run.stops[-1] if run.stops else ""
     return readable(last, last if isinstance(last, str) else last.code)
 
 
 def standing(run: UpdateRun) -> Sentence:
-    """What it does, or what it waits for."""
+    """Return a message that says what the run is doing or waiting for."""
     done, count = sum(turn.is_done for turn in run.turns), len(run.turns)
     if run.step is UpdateStep.STOPPED:
         return say("update.is-stopped", cause=cause_of(run), left=_left(run))
@@ -49,13 +51,14 @@ def _doing(run: UpdateRun) -> Sentence:
 
 
 def _left(run: UpdateRun) -> Said:
-    """What is half done."""
+    """Return a message about the node that a stopped run has left drained or unverified, or ""."""
     if run.emptied:
         return say("update.stays-empty", node=run.emptied)
     return say("update.unchecked", node=run.node) if run.turn is not None and run.turn.is_suspect else ""
 
 
 def banner(updates: Updates) -> Sentence | None:
+    """Return the status line for a reboot or a confirmed run, or None if there is neither."""
     if updates.rebooting is not None:
         return say("update.is-rebooting", node=updates.rebooting.node)
     return standing(updates.run) if updates.run is not None and updates.run.is_agreed else None

@@ -1,9 +1,12 @@
-"""The updater of one node: `due(seen) -> Task` says what to do next, `done(task, result)` takes what came of it, `word` is what to tell.
+"""The state machine that executes a rolling update's orders on one node. It does no I/O.
 
-Decided here: which order is this node's, and how far it has come. The driver stores `job` on the disk before each task, so that nothing is
-done twice for one order, whatever ends in between. An order to install holds for one boot: the one that it names.
+An *order* is what the DC's current update step asks of the nodes. `next_task` returns the next task, `on_task_done`
+takes its result, and `order_result` returns what to report to the cluster. The host process saves `job` to disk before
+each task, so that no task runs twice for one order, whatever crashes in between. An order to install is valid only for
+the boot that it names.
 
-The node leaves the cluster before its packages change: a package that restarts the network would otherwise get it fenced in the middle.
+The node leaves the cluster before its packages change. Otherwise a package that restarts the network would get it
+fenced in the middle of the installation.
 """
 
 from __future__ import annotations
@@ -30,14 +33,14 @@ from quorate.model.update import (
 class Task(enum.Enum):
     SURVEY = "survey"
     FETCH = "fetch"
-    CLEAR = "clear"  # can the cluster do without this node?
+    CLEAR = "clear"  # Check that the cluster can do without this node.
     LEAVE = "leave"
     INSTALL = "install"
-    REBOOT = "reboot"  # a result comes only if there is none
-    CONFIRM = "confirm"  # has the reboot ended in the kernel that was expected?
+    REBOOT = "reboot"  # This has a result only if the reboot does not happen.
+    CONFIRM = "confirm"  # Check that the node has booted the expected kernel.
     JOIN = "join"
-    CHECK = "check"  # could this node start the services?
-    VERIFY = "verify"  # the user's check
+    CHECK = "check"  # Check that this node could start the services.
+    VERIFY = "verify"  # Run the user's check command.
 
 
 FIRST_TASKS = {
@@ -51,52 +54,49 @@ FIRST_TASKS = {
 
 
 class TaskResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of one task of the updater. `problem` is "" when all went well. After an installation, `reboot` says why a reboot is
-    needed, and `kernel` which kernel is to run after it."""
+    """The outcome of one task."""
 
-    problem: str = ""
+    problem: str = ""  # Empty if the task succeeded.
     survey: Survey | None = None
-    reboot: str = ""
-    kernel: str = ""
+    reboot: str = ""  # After an installation: why a reboot is needed.
+    kernel: str = ""  # After an installation: the kernel that is expected after the reboot.
     notes: tuple[str, ...] = ()
 
 
 class UpdateJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The last order, and what is left of it. `task`: the one that is under way or next, in the boot `boot_id`. `survey`: of the run `run`,
-    with all its versions."""
+    """The last order that this node accepted, and its progress. It is saved to disk."""
 
-    key: str = ""
-    run: str = ""
-    boot_id: str = ""
+    key: str = ""  # The order's key.
+    run: str = ""  # The ID of the update run.
+    boot_id: str = ""  # The boot that `task` belongs to.
     options: Options = msgspec.field(default_factory=Options)
-    task: Task | None = None
+    task: Task | None = None  # The running or next task, or None when the order is finished.
     outcome: Outcome = ""
     problem: str = ""
-    survey: Survey | None = None
-    tells_survey: bool = False
+    survey: Survey | None = None  # The packages and versions to install in this run.
+    tells_survey: bool = False  # The report for this order includes the survey.
     kernel: str = ""
     has_rebooted: bool = False
     notes: tuple[str, ...] = ()
 
 
 class ClusterWord(msgspec.Struct, frozen=True, kw_only=True):
-    """What the cluster says. `stands`: it is committed, and this side has quorum."""
+    """The update state as read from the cluster."""
 
     updates: Updates
-    stands: bool
+    stands: bool  # The state is committed, and this partition has quorum.
 
 
 class Updater:
-    """Decides the next task of an update on one node. `job` is as the disk has it. `wants_reboot`: the system waits for its turn to
-    reboot."""
+    """Decides the next update task on one node."""
 
     def __init__(self, node: str, boot_id: str, job: UpdateJob) -> None:
         self.node, self._boot_id = node, boot_id
         self.job = self._recovered(job)
-        self.wants_reboot = False
+        self.wants_reboot = False  # The operating system has requested a reboot and is waiting for permission.
 
     def _recovered(self, job: UpdateJob) -> UpdateJob:
-        """The machine or this program has ended in the middle of a task."""
+        """Return the saved job, adjusted for a reboot or a restart of this program in the middle of a task."""
         has_booted = job.boot_id != self._boot_id
         job = replace(job, boot_id=self._boot_id)
         if job.task is Task.REBOOT and has_booted:
@@ -105,10 +105,13 @@ class Updater:
             return replace(job, task=Task.JOIN, outcome="interrupted")
         if job.task in (None, Task.REBOOT, Task.CONFIRM, Task.JOIN):
             return job
-        return replace(job, key="", task=None)  # it changes nothing, and is done again if it is still wanted
+        # The task changed nothing, and runs again if it is still ordered.
+        return replace(job, key="", task=None)
 
     def due(self, seen: ClusterWord | None) -> Task | None:
-        """`seen` None: the cluster does not answer here."""
+        """Accept a new order if there is one, and return the task to run. `state` is None if the cluster cannot be
+        reached from this node.
+        """
         if self.job.task is None and seen is not None and seen.stands:
             run = seen.updates.run
             if run is not None and run.key != self.job.key and self._is_meant(run):
@@ -139,6 +142,7 @@ class Updater:
         return run.boots.get(self.node) != self._boot_id or bool(run.doubt) or run.is_ending or self.wants_reboot
 
     def done(self, task: Task, result: TaskResult) -> None:
+        """Advance the job after a task has finished."""
         job = replace(self.job, notes=(*self.job.notes, *result.notes))
         if result.problem:
             is_out = task in (Task.LEAVE, Task.INSTALL, Task.REBOOT, Task.CONFIRM)
@@ -166,12 +170,12 @@ class Updater:
         return replace(job, task=Task.JOIN, notes=(*job.notes, *notes))
 
     def may_reboot(self, seen: ClusterWord | None) -> bool:
-        """Whether the reboot that the system has asked for has its turn."""
+        """Return whether the cluster has granted the reboot that the operating system requested."""
         turn = seen.updates.rebooting if seen is not None and seen.stands else None
         return turn is not None and (turn.node, turn.boot_id) == (self.node, self._boot_id)
 
     def word(self, seen: ClusterWord) -> OrderResult | None:
-        """What this node has to tell of its update, or None if there is nothing to tell."""
+        """Return this node's progress report, or None if there is nothing to report."""
         job, run = self.job, seen.updates.run
         if run is None or run.id != job.run:
             return OrderResult(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None

@@ -1,4 +1,4 @@
-"""What people want of an update: `granted(updates, wish, sight)` is the state after it, or why it is refused."""
+"""Applies an operator's request (plan, begin, resume or abandon) to the state of a rolling update."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from quorate.model.update import AT_REST, Turn, UpdateRun, Updates, UpdateStep
 from .sight import UpdateFacts
 from .steps import enter, trouble, with_run
 
-_AWAY = (UpdateStep.INSTALLING, UpdateStep.CHECKING)  # the node must come back first
+_AWAY = (UpdateStep.INSTALLING, UpdateStep.CHECKING)  # The node must return before the run can be abandoned.
 
 
 def granted(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str) -> Updates | Said:
-    """The state of the updates after a wish, without a new serial, or why the wish is refused."""
+    """Return the update state after the request, with its serial unchanged, or a message that says why the request is
+    refused.
+    """
     run = updates.run
     if wish.verb == "plan":
         return _planned(updates, wish, sight, user)
@@ -51,7 +53,7 @@ def _planned(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str
 
 
 def _begun(run: UpdateRun, wish: UpdateChange, sight: UpdateFacts) -> UpdateRun | Said:
-    """The plan has the order of the nodes, and what is tried on each."""
+    """Confirm a planned run. The request sets the order of the nodes, and the services to try on each updated node."""
     known = {turn.node: turn for turn in run.turns}
     if sorted(turn.node for turn in wish.turns) != sorted(known):
         return say("update.no-run")
@@ -62,8 +64,11 @@ def _begun(run: UpdateRun, wish: UpdateChange, sight: UpdateFacts) -> UpdateRun 
 
 
 def _resumed(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | Said:
-    """The versions stay those that the first node has got. After a doubt about a node they are looked up again: somebody may have mended a
-    package, or withdrawn it. That node is then the first one to get them."""
+    """Resume a stopped or held run, normally with the package versions that the first node received.
+
+    After a problem with a node the versions are looked up again, because a package may have been fixed or withdrawn.
+    That node is then the first to receive them.
+    """
     if not run.is_agreed:
         return say("update.only-planned")
     if cause := trouble(sight):

@@ -1,5 +1,9 @@
-"""The export of volumes by two controllers under one identity: one machine for each *front*, the device between a volume and its export.
+"""Exports volumes from two storage controllers under one identity.
 
-Decided here: when a front waits, where it sends what clients write, to whom it lends its volume, when it closes its clients' sessions.
-Not decided here: who may write. That is the right to the disks (ocf:heartbeat:makeRAID), and who gets it is the scheduler's business.
+Each volume export (a *front* in the code) is the device between a volume and its clients, and has its own state
+machine. The machine decides when requests are held, where clients' writes go, to which peer the volume is lent
+(re-exported), and when client sessions are closed.
+
+It does not decide which controller may write. That follows from the ownership of the disks (ocf:heartbeat:makeRAID),
+which the scheduler assigns.
 """

@@ -1,7 +1,8 @@
-"""The watch over a front's clients. One that is lost while its requests wait has perhaps repeated them by its other path.
+"""Detects lost client connections of a volume export.
 
-Nothing tells a target which requests are stuck, so a lost connection counts until requests have flowed for a while without it. A client
-that leaves in peace is counted too: then a hold that begins within these seconds ends with a new login, and nothing worse.
+A client that is lost while its requests are held may have retried them over its other path. A target cannot tell which
+requests are stuck, so a connection counts as lost until I/O has flowed for a while without it. A client that
+disconnects cleanly counts too. The only cost is that a hold that begins within those seconds ends with a new login.
 """
 
 from __future__ import annotations
@@ -12,8 +13,8 @@ import msgspec
 
 from quorate.model.ids import SECOND
 
-SETTLED_NS = 6 * SECOND  # longer than a request can be stuck before its path fails
-GAP_NS = 3 * SECOND  # between two looks: this node stood still
+SETTLED_NS = 6 * SECOND  # Longer than a request can be stuck before its path fails.
+GAP_NS = 3 * SECOND  # A longer gap between two polls means that this node was stalled.
 
 
 class _Client(msgspec.Struct):
@@ -21,8 +22,11 @@ class _Client(msgspec.Struct):
 
 
 class Clients:
-    """Watches the connections of a front's clients, and notices when one is lost. A connection from which nothing came for `silent_ns` is
-    lost. That time must be longer than the clients' ping interval and shorter than the time after which they go on by another path."""
+    """Tracks the client connections of one volume export.
+
+    A connection that has been silent for `silent_ns` is lost. That time must be longer than the clients' ping interval,
+    and shorter than the time after which they fail over to another path.
+    """
 
     def __init__(self, silent_ns: int) -> None:
         self._silent_ns = silent_ns
@@ -31,7 +35,11 @@ class Clients:
         self._looked_at = 0
 
     def look(self, connections: Mapping[str, int], now: int, *, flows: bool) -> bool:
-        """Whether a client was lost. `connections`: those that are established, and for how long nothing has come from each."""
+        """Update the connection states, and return whether any client is lost.
+
+        `connections` maps each established connection to the nanoseconds for which it has been silent. `flows` is
+        whether I/O is passing through the export.
+        """
         if not flows or now - self._looked_at > GAP_NS:
             self._flows_since = now
         self._looked_at = now
@@ -47,5 +55,5 @@ class Clients:
         return any(client.lost_at is not None for client in self._known.values())
 
     def forget(self) -> None:
-        """Forget all clients: their sessions were closed, and what waited has failed."""
+        """Forget all clients, after their sessions have been closed and their held requests failed."""
         self._known.clear()

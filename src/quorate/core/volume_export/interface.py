@@ -1,5 +1,9 @@
-"""The interface of a front's machine: what the kernel has of the front, the events that the machine takes, and the effects that it asks
-for."""
+"""The interface of a volume export's state machine (`machine`): the kernel state, the input events and the effects.
+
+A volume export is the device-mapper device between a volume and its clients. The controller that owns the volume
+*lends* it: it exports it to the peer controller, which forwards its own clients' requests there. A supervisor process
+on each node (the keeper) feeds the events to the machine and executes its effects.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,17 @@ import msgspec
 
 
 class Table(enum.Enum):
-    """The device-mapper table of a front: what is behind the device that clients have."""
+    """The export's device-mapper table, which determines where client requests go."""
 
-    FAIL = "fail"  # nothing: every request fails
-    WAIT = "wait"  # nothing: requests wait in the kernel
-    REAL = "real"  # our own volume
-    REMOTE = "remote"  # the volume of the other controller, lent by its front
+    FAIL = "fail"  # Every request fails.
+    WAIT = "wait"  # Requests are queued in the kernel.
+    REAL = "real"  # Requests go to the local volume.
+    REMOTE = "remote"  # Requests go to the volume that the other controller lends.
 
 
 class State(enum.Enum):
+    """What clients experience: their requests are held, served locally, forwarded to the peer, or refused."""
+
     HELD = "held"
     REAL = "real"
     REMOTE = "remote"
@@ -27,21 +33,18 @@ class State(enum.Enum):
 
 
 class Facts(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of a front in the kernel. `flows`: the path behind the table works; else requests wait, whatever the table says. `is_open`:
-    clients may log in. `lends`: the peer may use our volume through this front. `session`: the node at whose lending we are logged in, ""
-    none; `session_works`: it can be used. `best`: the node that clients are told to prefer. `write_back`: the set's journal
-    answers before the data is on the disks. `is_sized`: the device has the size of its volume; else this node has not seen that yet, or it
-    has changed."""
+    """The state of a volume export in the kernel."""
 
     exists: bool = False
     table: Table = Table.FAIL
-    flows: bool = True
-    is_open: bool = False
-    lends: bool = False
-    session: str = ""
-    session_works: bool = False
-    best: str = ""
-    write_back: bool = False
+    flows: bool = True  # The path behind the table works. Otherwise requests are held, whatever the table says.
+    is_open: bool = False  # Clients may log in.
+    lends: bool = False  # The peer may use the local volume through this export.
+    session: str = ""  # The node whose lent volume this node is logged in to, or "".
+    session_works: bool = False  # That session is usable.
+    best: str = ""  # The node that clients are told to prefer.
+    write_back: bool = False  # The RAID set's journal acknowledges writes before the data is on the disks.
+    # The device has its volume's size. False if this node has not seen the size yet, or it has changed.
     is_sized: bool = False
 
     @property
@@ -54,7 +57,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def may_wait(self) -> bool:
-        """Whether requests may wait in it, also of clients whose sessions were closed."""
+        """Whether requests may be queued in the device, including those of clients whose sessions were closed."""
         return self.exists and (self.table is Table.WAIT or not self.flows)
 
     @property
@@ -62,44 +65,42 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
         return self.table is Table.FAIL and not self.is_open
 
 
-# What the keeper of a node tells a front's machine. Each comes with `now` (BOOTTIME ns) as the second argument of `handle`.
-# The keeper looks once a second at least, also while a step is under way: a longer silence means that this node stood still.
+# Events from the supervisor process. Each is passed to `handle` together with `now` (BOOTTIME ns).
+# The supervisor polls at least once per second, even during a step, so a longer silence means that this node was
+# stalled.
 
 
 class Asked(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that an agent passes its action on. It waits for `AgentAnswer` with this number. `owner`: the other node that is promoted,
-    "" none. `successor`: the node that is to be promoted next, "" none."""
+    """The resource agent has forwarded an action, and waits for the `AgentAnswer` with this number."""
 
     number: int
     action: str
-    owner: str = ""
-    successor: str = ""
+    owner: str = ""  # The other node that is promoted, or "".
+    successor: str = ""  # The node that will be promoted next, or "".
     notice: Notice | None = None
 
 
 class Looked(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that the keeper has looked at the front. `flows` is as in `Facts`, or None if a step was changing the table. `client_lost`:
-    since requests were last seen to flow, a client's connection has ended or is silent, so that the client may have sent its requests by
-    another path. `borrower_silent`: the controller to which we lend is silent. `copies`: good copies of the write-back journal, None
-    without a journal."""
+    """The supervisor has polled the export."""
 
-    flows: bool | None = None
+    flows: bool | None = None  # As in `Facts`, or None if a step was changing the table.
+    # A client's connection has closed or gone silent since I/O last flowed, so the client may have retried its requests
+    # over another path.
     client_lost: bool = False
-    borrower_silent: bool = False
-    copies: int | None = None
+    borrower_silent: bool = False  # The controller that borrows the volume is silent.
+    copies: int | None = None  # The number of good copies of the write-back journal, or None without a journal.
 
 
 class Done(msgspec.Struct, frozen=True, kw_only=True):
-    """The event that the step is over, and the kernel has `facts`. `why`: what went wrong, "" nothing. `client_lost`: the step was not
-    taken because of it (`Put.checked`)."""
+    """The current step has finished."""
 
-    facts: Facts
-    why: str = ""
-    client_lost: bool = False
+    facts: Facts  # The kernel state after the step.
+    why: str = ""  # The error, or "" on success.
+    client_lost: bool = False  # The step was skipped because a client was lost (`Put.checked`).
 
 
 class Resized(msgspec.Struct, frozen=True):
-    """The event that the volume behind the device has another size than the device."""
+    """The size of the volume no longer matches the size of the device."""
 
 
 class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
@@ -109,65 +110,71 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 Event = Union[Asked, Looked, Done, Resized, TimerFired]
 
 
-# Of the steps one is under way at a time; its end is told as `Done`.
+# Steps. Only one runs at a time, and the supervisor reports its end with `Done`.
 
 
 class Create(msgspec.Struct, frozen=True):
-    """The step that makes the device and its export, closed."""
+    """Create the device and its export, closed to clients."""
 
 
 class Remove(msgspec.Struct, frozen=True):
-    """The step that removes the device and its export. Nothing uses them."""
+    """Remove the device and its export, which are no longer in use."""
 
 
 class Put(msgspec.Struct, frozen=True, kw_only=True):
-    """The step that changes what is behind the device. What waits is sent on to it. `checked`: only if no client was lost since requests
-    last flowed, looked at as the last thing before."""
+    """Load another device-mapper table. Queued requests are sent to the new target."""
 
     table: Table
+    # Proceed only if no client was lost since I/O last flowed. This is checked immediately before the change.
     checked: bool = False
 
 
 class OpenSessions(msgspec.Struct, frozen=True):
-    """The step that lets clients log in."""
+    """Allow clients to log in."""
 
 
 class CloseSessions(msgspec.Struct, frozen=True):
-    """The step that closes the clients' sessions: none hears or sends anything any more. Their requests may still wait:
-    `Put(table=FAIL)` comes next."""
+    """Close the clients' sessions, so that no client sends or receives anything.
+
+    Their requests may still be queued, so `Put(table=FAIL)` comes next.
+    """
 
 
 class Lend(msgspec.Struct, frozen=True):
-    """The step that lets the peer use this front, under a name that is never used again."""
+    """Export the device to the peer, under a name that is never reused."""
 
 
 class TakeBack(msgspec.Struct, frozen=True):
-    """The step that ends the lending. What the peer has sent already is carried out first."""
+    """Stop lending the volume to the peer, after completing the requests that it has already sent."""
 
 
 class Find(msgspec.Struct, frozen=True, kw_only=True):
-    """The step that asks whether `owner` lends. The answer comes in half a second, also where the owner is dead."""
+    """Ask whether `owner` lends its volume. The step finishes within half a second, even if the owner is dead."""
 
     owner: str
 
 
 class LogIn(msgspec.Struct, frozen=True, kw_only=True):
-    """The step that logs in to the volume that `owner` lends, after it was found."""
+    """Log in to the volume that `owner` lends, after a successful `Find`."""
 
     owner: str
 
 
 class LogOut(msgspec.Struct, frozen=True):
+    """Log out of the peer's volume."""
+
     pass
 
 
 class Prefer(msgspec.Struct, frozen=True, kw_only=True):
-    """The step that tells the clients (ALUA) whose path is the best."""
+    """Tell the clients through ALUA to prefer the path to `node`."""
 
     node: str
 
 
 class SetWriteBack(msgspec.Struct, frozen=True, kw_only=True):
+    """Turn the write-back mode of the RAID set's journal on or off."""
+
     on: bool
 
 
@@ -177,22 +184,22 @@ Step = Union[
 
 
 class AgentAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to the agent that waits. `code` is one of OCF; `reason`: one sentence, "" none."""
+    """The reply to the waiting agent."""
 
     number: int
-    code: int
-    reason: str = ""
+    code: int  # An OCF exit code.
+    reason: str = ""  # One sentence, or "".
 
 
 class SetTimer(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect that sets a timer. A later one of the same name replaces it; one that comes late is harmless."""
+    """Set a timer, replacing any earlier one of the same name. It does no harm if the timer fires late."""
 
     name: str
     at: int
 
 
 class LogLine(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect that writes a line to the log of the node."""
+    """Write a line to the node's log."""
 
     severity: str
     text: str
@@ -201,14 +208,14 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
 Effect = Union[Step, AgentAnswer, SetTimer, LogLine]
 
 
-# What a promotable clone's environment says of its instances (`notify=true`). Source: Pacemaker's CRM_meta_notify_*.
+# Readers for the notification variables of a promotable clone (`notify=true`). Source: Pacemaker's CRM_meta_notify_*.
 
 _PREFIX = "OCF_RESKEY_CRM_meta_"
 _OLD_NAMES = {"promoted_uname": "master_uname"}  # before Pacemaker 2.1
 
 
 class Notice(msgspec.Struct, frozen=True, kw_only=True):
-    """A notification of a clone: `operation` will be or was done on `nodes`."""
+    """A clone notification: `operation` is about to run (`is_before`) or has run on `nodes`."""
 
     is_before: bool
     operation: str
@@ -216,7 +223,7 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def notice_in(environment: Mapping[str, str]) -> Notice | None:
-    """The notification that an agent's environment describes, or None where the action is no notification."""
+    """Return the notification that an agent's environment describes, or None if the action is not a notification."""
     kind, operation = (environment.get(f"{_PREFIX}notify_{name}", "").strip() for name in ("type", "operation"))
     if kind not in ("pre", "post") or not operation:
         return None
@@ -224,7 +231,7 @@ def notice_in(environment: Mapping[str, str]) -> Notice | None:
 
 
 def nodes_in(environment: Mapping[str, str], name: str) -> tuple[str, ...]:
-    """The nodes of a list in the environment, such as `promoted_uname`."""
+    """Return the nodes in a notification variable such as `promoted_uname`."""
     given = environment.get(f"{_PREFIX}notify_{name}")
     if given is None:
         given = environment.get(f"{_PREFIX}notify_{_OLD_NAMES.get(name, name)}", "")
@@ -232,11 +239,13 @@ def nodes_in(environment: Mapping[str, str], name: str) -> tuple[str, ...]:
 
 
 def successor_in(environment: Mapping[str, str]) -> str:
-    """The node that is to be promoted next, "" if there is none."""
+    """Return the node that will be promoted next, or ""."""
     return next(iter(nodes_in(environment, "promote_uname")), "")
 
 
 def owner_in(environment: Mapping[str, str], me: str) -> str:
-    """The other node that is promoted and stays so, "" if there is none, or nobody has told."""
+    """Return the other node that is promoted and stays promoted, or "" if there is none or the environment does not
+    say.
+    """
     leaving = nodes_in(environment, "demote_uname") + nodes_in(environment, "stop_uname")
     return next((node for node in nodes_in(environment, "promoted_uname") if node != me and node not in leaving), "")

@@ -1,17 +1,25 @@
-"""The state machine of one front: what it should be by the agent's actions, and the way there, one step at a time.
+"""The state machine of one volume export. It derives a goal from the resource agent's actions, and works towards it one
+step at a time.
 
-Invariants (`quorate simulate --storage` checks them from ground truth):
-* Never two fronts real: only a promoted one opens the volume, and the volume is there for the owner of the disks alone. A front that was
-  demoted never goes back to it by itself: the set is being stopped below it, and a stop that finds it in use is a reason for fencing.
-* Never two fronts remote at each other: who is remote lends nothing.
-* A hold ends within `hold_limit_ns`: then it closes its clients' sessions and fails what waits, and they go on by the other path.
-  A front that was remote asks its owner sooner, once a second after `RETURN_NS`: if it still lends, the move was called off, and nobody
-  says so.
-* No ghost writes: if a client was lost while its requests waited, or this node stood still, nothing that waits is sent on.
-* The journal writes back only while it has two good copies.
+An export is *real* when it serves the local volume, *remote* when it forwards requests to the volume that the other
+controller *lends* (exports to it), and in a *hold* while it queues requests. `interface` defines the events and the
+steps.
 
-A step that fails is tried again, after one second at first and ten at most. An action that waits for it is answered at once, but a stop
-or demote only when several attempts have failed.
+Invariants (`quorate simulate --storage` checks them against ground truth):
+
+* Two exports are never real at once. Only a promoted one opens the volume, and the volume exists only on the owner of
+  the disks. A demoted export never returns to the volume by itself: the RAID set is being stopped below it, and a stop
+  that finds the set in use leads to fencing.
+* Two exports never forward to each other, because a remote export lends nothing.
+* A hold ends within `hold_limit_ns`. The export then closes its clients' sessions and fails the queued requests, and
+  the clients use their other path. An export that was remote polls its owner earlier, once per second after
+  `RETURN_NS`. If the owner still lends, the switchover was cancelled, for which there is no notification.
+* There are no ghost writes. If a client was lost while its requests were queued, or this node was stalled, no queued
+  request is forwarded.
+* The journal is in write-back mode only while it has two good copies.
+
+A failed step is retried, after one second at first and ten seconds at most. An action that waits for the step is
+answered at once, except that a stop or demote fails only after several attempts.
 """
 
 from __future__ import annotations
@@ -48,39 +56,43 @@ from .interface import (
 from .steps import Goal, Known, Waiting, Want, is_reached, monitored, next_step
 
 HOLD_LIMIT_NS = 20 * SECOND
-STILL_NS = 3 * SECOND  # without an event: this node stood still, and the others may have acted
-DOUBT_NS = 6 * SECOND  # after that: until the kernel has sent on all that had come meanwhile, or found that it cannot
+STILL_NS = 3 * SECOND  # This long without an event means that this node was stalled, and others may have acted.
+# The time after a stall in which the kernel forwards, or fails to forward, the requests that arrived meanwhile.
+DOUBT_NS = 6 * SECOND
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
-SOON_NS = SECOND // 4  # while the next owner begins to lend
-RETURN_NS = 4 * SECOND  # a move that goes on has taken back the lending by then
-RETURN, LIMIT, AGAIN = "return", "limit", "again"
+SOON_NS = SECOND // 4  # Used while the next owner starts to lend.
+RETURN_NS = 4 * SECOND  # If a switchover is proceeding, the old owner has stopped lending by then.
+RETURN, LIMIT, AGAIN = "return", "limit", "again"  # Timer names.
 _ATTACHING = (Find, LogIn)
-_ENDING = ("stop", "demote")  # a stop that fails is a reason for fencing
+_ENDING = ("stop", "demote")  # These do not fail at once, because a failed stop leads to fencing.
 
 
 class Front:
-    """The state machine of one front; `handle` returns what to do. `facts`: what the kernel has when the keeper begins; what waits in it
-    then has an unknown past."""
+    """The state machine of one volume export. `handle` takes an event and returns the effects to execute.
+
+    `facts` is the kernel state when the supervisor process starts. Requests that are queued at that time have an
+    unknown history, so they are failed.
+    """
 
     def __init__(
         self, me: str, peers: Sequence[str], facts: Facts, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS
     ) -> None:
         self.me = me
-        self._peers = deque(peers)  # the next to be asked stands first
+        self._peers = deque(peers)  # The first one is asked next.
         self.facts = facts
         self.goal = _goal_of(me, facts)
         self.known = Known(must_close=facts.may_wait)
-        self.fault = ""  # why a promoted front does not serve
-        self.step: Step | None = None  # under way
+        self.fault = ""  # Why a promoted export does not serve.
+        self.step: Step | None = None  # The step in flight.
         self._limit_ns = hold_limit_ns
         self._heard_at = now
         self._held_since: int | None = None
         self._doubts_until = now
-        self._former: Goal | None = None  # what a hold may go back to
+        self._former: Goal | None = None  # The goal that a hold may return to.
         self._waiting: Waiting | None = None
         self._rests_until = 0
         self._pause_ns = RETRY_NS
-        self._is_spent = False  # the session's device has failed; a new one is needed
+        self._is_spent = False  # The session's device has failed, so a new session is needed.
         self._out: list[Effect] = []
         if not facts.flows:
             self._path_lost()
@@ -104,7 +116,7 @@ class Front:
                 if self.step is None and self.state in (State.REAL, State.REMOTE):
                     self.facts = msgspec.structs.replace(self.facts, is_sized=False)
             case TimerFired():
-                pass  # time has passed: `_watch_hold` and `_go_on` look at the clock
+                pass  # Nothing to do here: `_limit_hold` and `_advance` read the clock.
         self._go_on(now, is_seen=isinstance(event, Looked) and event.flows is True)
         out, self._out = self._out, []
         return out
@@ -126,7 +138,7 @@ class Front:
         self._turn_to(goal)
 
     def _goal_after(self, event: Asked) -> Goal | None:
-        """The goal after an agent's action, or None if the action changes nothing here."""
+        """Return the goal after an agent's action, or None if the action changes nothing on this node."""
         match event.action:
             case "start":
                 if (
@@ -134,14 +146,14 @@ class Front:
                     and (self.goal.want is Want.REAL or not event.owner)
                     and self.goal.want is not Want.GONE
                 ):
-                    return self.goal  # it runs already
+                    return self.goal  # It is already running.
                 return Goal(Want.REMOTE, event.owner) if event.owner else Goal(Want.CLOSED)
             case "stop":
                 return Goal(Want.GONE)
             case "promote":
                 return Goal(Want.REAL)
             case "demote":
-                if self.goal.want is Want.REMOTE:  # it has nothing to give away
+                if self.goal.want is Want.REMOTE:  # It has no local volume to give up.
                     self._former = self.goal
                 return Goal(Want.HOLD, event.successor if event.successor != self.me else "")
         notice = event.notice
@@ -168,8 +180,11 @@ class Front:
             self._waiting = None
 
     def _wake(self, slept_ns: int, now: int) -> None:
-        """Go on after this node stood still. Meanwhile the others may have taken the disks, and clients repeated what waits here, or what
-        this node's kernel is just sending on and the owner will refuse."""
+        """Recover after this node was stalled.
+
+        Meanwhile another node may have taken the disks. Clients may have retried the requests that are queued here, or
+        those that this node's kernel is forwarding right now and the owner will refuse.
+        """
         self._doubts_until = now + DOUBT_NS
         self._former = None
         if self.goal.want is Want.REAL and self.state is not State.REAL:
@@ -206,7 +221,7 @@ class Front:
         if isinstance(step, LogOut | LogIn) and not event.why:
             self._is_spent = False
         elif isinstance(step, TakeBack):
-            self.known.borrower_silent = False  # nobody borrows any more
+            self.known.borrower_silent = False  # There is no borrower any more.
         if before.flows and not self.facts.flows:
             self._path_lost()
         if self._is_spent:
@@ -218,7 +233,7 @@ class Front:
         elif event.facts == before and not isinstance(step, Find):
             self._failed(
                 step, f"the step {step} has changed nothing", now
-            )  # else it would be taken again without a pause
+            )  # Otherwise the step would be repeated without a pause.
         elif isinstance(step, Find):
             if self._former is not None and self._former.owner == step.owner:
                 self._out.append(
@@ -232,13 +247,14 @@ class Front:
             self._pause_ns = RETRY_NS
 
     def _failed(self, step: Step | None, why: str, now: int) -> None:
+        """Schedule a retry with backoff, and answer the waiting agent unless its action is still being retried."""
         is_seeking = (
             isinstance(step, Find) and self.goal.want in (Want.CLOSED, Want.HOLD) and step.owner != self.goal.owner
         )
         if is_seeking and self._former is not None:
-            self._pause_ns = RETRY_NS  # its owner may be back at any moment
+            self._pause_ns = RETRY_NS  # The owner may be back at any moment.
         if not is_seeking and step != next_step(self.me, self.goal, self.facts, self.known):
-            return  # meanwhile something else is wanted
+            return  # The goal has changed in the meantime.
         if self.goal.want is Want.HOLD and isinstance(step, _ATTACHING) and not is_seeking:
             self.known.found = False
             self._rests_until = now + SOON_NS
@@ -247,7 +263,7 @@ class Front:
         is_attaching = isinstance(step, _ATTACHING) or (isinstance(step, Put) and step.table is Table.REMOTE)
         if is_attaching:
             self.known.found = False
-            if isinstance(step, Put) and self.facts.table is not Table.REMOTE:  # the session has brought no disk
+            if isinstance(step, Put) and self.facts.table is not Table.REMOTE:  # The session provided no disk.
                 self._is_spent, self.facts = True, msgspec.structs.replace(self.facts, session_works=False)
         elif isinstance(step, Put) and step.table is Table.REAL:
             serves = self.state is State.REMOTE
@@ -256,13 +272,15 @@ class Front:
             self._out.append(LogLine(severity="warning", text=why))
         is_patient = self._waiting is not None and self._waiting.action in _ENDING and self._pause_ns < RETRY_NS_MAX
         if self._waiting is not None and not is_seeking and not is_patient:
-            may_follow = is_attaching and self._waiting.action in ("start", "notify")  # it is tried until it succeeds
+            # Attaching is retried until it succeeds.
+            may_follow = is_attaching and self._waiting.action in ("start", "notify")
             self._answer(ExitCode.OK if may_follow else ExitCode.ERROR, why)
         self._rests_until = now + self._pause_ns
         self._pause_ns = min(2 * self._pause_ns, RETRY_NS_MAX)
         self._out.append(SetTimer(name=AGAIN, at=self._rests_until))
 
     def _close(self, why: str) -> None:
+        """Have the next steps close the clients' sessions and fail the queued requests."""
         if not self.known.must_close:
             self.known.must_close = True
             self._out.append(
@@ -271,6 +289,7 @@ class Front:
         self._rests_until = 0
 
     def _go_on(self, now: int, *, is_seen: bool) -> None:
+        """Answer the agent if the goal is reached, and start the next step. This runs after every event."""
         self._watch_hold(now, is_seen=is_seen)
         if self.facts.is_closed or self.state in (State.REAL, State.REMOTE):
             self.known.must_close = False
@@ -282,8 +301,11 @@ class Front:
                 self._out.append(self.step)
 
     def _seek(self, now: int) -> Step | None:
-        """The step that looks for the volume's owner, if nobody has named it or this keeper was not there to hear it. Who lends is the
-        owner."""
+        """Return the step that searches for the volume's owner, which is whichever peer lends it, or None.
+
+        The search is needed if no notification named the owner, or if this supervisor process was not running to
+        receive it.
+        """
         if self._former is not None and self._held_since is not None and self._waiting is None:
             return Find(owner=self._former.owner) if now - self._held_since >= RETURN_NS else None
         if not self.facts.is_closed or self.fault or self.goal.want not in (Want.CLOSED, Want.HOLD) or not self._peers:
@@ -292,7 +314,11 @@ class Front:
         return Find(owner=self._peers[-1])
 
     def _watch_hold(self, now: int, *, is_seen: bool) -> None:
-        """Limit the time of a hold. It is over when the front is closed, or is seen to serve: a path may fail at the first request."""
+        """Enforce the time limit of a hold.
+
+        A hold ends when the export is closed, or when a poll confirms that I/O flows. A new table is not enough,
+        because a path may fail on the first request.
+        """
         if self.state is not State.HELD:
             if self.state is State.CLOSED or is_seen:
                 self._held_since = None
@@ -309,7 +335,7 @@ class Front:
 
 
 def _goal_of(me: str, facts: Facts) -> Goal:
-    """What a front was to be, as the kernel tells it: the clients were told to prefer the owner."""
+    """Recover an export's goal from the kernel state. The node that clients were told to prefer is the owner."""
     if not facts.exists:
         return Goal(Want.GONE)
     if facts.table is Table.REAL:

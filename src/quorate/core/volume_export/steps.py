@@ -1,13 +1,15 @@
-"""The next step from what the kernel has to what a front should be, as a pure function.
+"""Pure functions that choose the next step from a volume export's kernel state towards its goal.
 
-The order of the steps is what keeps data safe:
-* What is lent is taken back before the front waits or is remote: so what the peer has sent drains through the volume, and two fronts
-  are never remote at each other.
-* A front that closes first takes the clients' sessions away and then fails what waits: no client hears an answer that is not true, and
-  nothing that a client may have repeated by its other path is ever sent on.
-* A session with a dead peer is ended last: nobody waits for it.
-* While the set goes from one controller to the other, both hold, and the next owner lends already: so the former one is logged in when
-  requests may flow again.
+The owner of a volume *lends* it by exporting it to the peer controller, whose export is then *remote* and forwards
+requests. An export *holds* when it queues requests. The order of the steps keeps data safe:
+
+* Lending stops before the export holds or becomes remote. The peer's requests therefore drain to the volume, and two
+  exports never forward to each other.
+* An export that closes first ends the clients' sessions, and then fails the queued requests. No client gets a false
+  reply, and no request that a client may have retried over its other path is forwarded.
+* A session with a dead peer is ended last, so that nothing waits for it.
+* While the RAID set moves from one controller to the other, both hold, and the next owner already lends. The previous
+  owner is therefore logged in by the time that I/O may resume.
 """
 
 from __future__ import annotations
@@ -41,6 +43,10 @@ COPIES_FOR_WRITE_BACK = 2
 
 
 class Want(enum.Enum):
+    """What an export should become: removed, closed to clients, holding, serving the local volume, or forwarding to the
+    peer.
+    """
+
     GONE = "gone"
     CLOSED = "closed"
     HOLD = "hold"
@@ -49,24 +55,25 @@ class Want(enum.Enum):
 
 
 class Goal(msgspec.Struct, frozen=True):
-    """The state that a front should reach. `owner` is the owner for REMOTE; for HOLD it is the next one, or "" if that is not known."""
+    """The state that an export should reach."""
 
     want: Want
-    owner: str = ""
+    owner: str = ""  # For REMOTE, the owner. For HOLD, the next owner, or "" if it is unknown.
 
 
 class Known(msgspec.Struct, kw_only=True):
-    """What the facts do not say. `must_close`: what waits must not be sent on, or has waited too long. `found`: the owner lends.
-    `borrower_silent`, `copies`: as last seen; None: the front cannot tell, and leaves the journal to the set's agent."""
+    """What the state machine knows beyond the kernel state in `Facts`."""
 
-    must_close: bool = False
-    found: bool = False
-    borrower_silent: bool = False
+    must_close: bool = False  # The queued requests must not be forwarded, or have waited too long.
+    found: bool = False  # The owner was found to lend its volume.
+    borrower_silent: bool = False  # As of the last poll.
+    # Good journal copies at the last poll. None if the export cannot tell, and leaves the journal to the RAID set's
+    # agent.
     copies: int | None = None
 
 
 def next_step(me: str, goal: Goal, facts: Facts, known: Known) -> Step | None:
-    """The next step towards the goal, or None if the front is as it should be."""
+    """Return the next step towards the goal, or None if the export has reached it."""
     if goal.want is Want.GONE:
         return _to_end(facts)
     if not facts.exists:
@@ -91,7 +98,7 @@ def _to_close(facts: Facts) -> Step | None:
 
 
 def _to_part(facts: Facts) -> Step | None:
-    """The next step to part from the peer, or None."""
+    """Return the next step that disconnects from the peer, or None."""
     if facts.lends:
         return TakeBack()
     return LogOut() if facts.session else None
@@ -126,7 +133,8 @@ def _to_real(me: str, facts: Facts, known: Known) -> Step | None:
     if not facts.is_open:
         return OpenSessions()
     if facts.lends and known.borrower_silent:
-        return TakeBack()  # it may have stood still, and would send on what its clients have repeated by now
+        # The borrower may have stalled, and would forward requests that its clients have since retried.
+        return TakeBack()
     if not facts.lends:
         return Lend()
     if facts.session:
@@ -145,7 +153,8 @@ def _to_remote(owner: str, facts: Facts, known: Known) -> Step | None:
         if not known.found:
             return Find(owner=owner)
         if facts.table is Table.REMOTE:
-            return Put(table=Table.WAIT if facts.is_open else Table.FAIL)  # its device goes with the session
+            # The remote device disappears with the session.
+            return Put(table=Table.WAIT if facts.is_open else Table.FAIL)
         return LogOut() if facts.session else LogIn(owner=owner)
     if not facts.is_sized:
         return Put(table=Table.REMOTE)
@@ -154,18 +163,18 @@ def _to_remote(owner: str, facts: Facts, known: Known) -> Step | None:
     return None if facts.is_open else OpenSessions()
 
 
-# When an action is done, and what a monitor says. Codes are those of OCF.
+# Completion of agent actions, and monitor results. The codes are OCF exit codes.
 
 
 class Waiting(msgspec.Struct, frozen=True, kw_only=True):
-    """An agent that waits for its answer."""
+    """An agent action that is waiting for its answer."""
 
     number: int
     action: str
 
 
 def is_reached(action: str, me: str, goal: Goal, facts: Facts) -> bool:
-    """Whether the front is so far that the cluster may go on. What else there is to do goes on behind it."""
+    """Return whether the action can be reported as complete. Any remaining steps continue in the background."""
     if action == "stop":
         return not facts.exists
     if not facts.exists:
@@ -181,7 +190,9 @@ def is_reached(action: str, me: str, goal: Goal, facts: Facts) -> bool:
 
 
 def monitored(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
-    """The code and the reason of a monitor. `is_attached` False: the way to the owner could not be made for a while."""
+    """Return a monitor's exit code and reason. `is_attached` is False if connecting to the owner has been failing for a
+    while.
+    """
     if not facts.exists:
         return ExitCode.NOT_RUNNING, ""
     if fault:

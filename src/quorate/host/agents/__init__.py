@@ -1,4 +1,4 @@
-"""Agents on this machine: running them (ocf, lsb, systemd, service, fence), and their metadata."""
+"""Runs agents on this machine (ocf, lsb, systemd, service and fence agents) and reads their metadata."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""The key file that the container of a bundle is given: there before the container starts, and gone when it is stopped.
+"""Writes the key file for a bundle's container before the container starts, and removes it when the container stops.
 
-It opens the connection to this one replica, and nothing else. A member computes it from the cluster's key. A remote node gets it from its
-host, with the start of the container, as it gets secrets.
+The key authenticates only the connection to this one replica. A cluster member derives it from the cluster key. A
+remote node receives it like other secrets, from the node that hosts its connection, together with the request to start
+the container.
 """
 
 from __future__ import annotations
@@ -17,26 +18,29 @@ from quorate.model.cib import bundles
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
-SECRET = "bundle-key"  # on a remote node: the name under which it is kept among the secrets of the container
+SECRET = "bundle-key"  # The key's name among the container's secrets on a remote node.
 
-KeyOf = Callable[[str, str], str]  # container, guest node -> the text of the file; raises SaidError
+# Takes the container and the guest node, and returns the file's text. Raises SaidError.
+KeyOf = Callable[[str, str], str]
 
 
 class NoBundleKey(SaidError):
-    """The container must not start: nobody could connect to it."""
+    """The key could not be provided. The container must not start, because nothing could connect to it."""
 
 
 def prepare(
     effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS), run: Path | None = None
 ) -> None:
-    """Write the key of a bundle's node at a start, and remove it at a stop. Called before any action of an agent. Raises NoBundleKey.
-    `run` is the run directory, whose reserve is used if there is no room."""
+    """Write the key of a bundle node for a start, and remove it for a stop. This is called before every agent action.
+
+    `run` is the run directory, whose reserved space is used if the file system is full. Raises NoBundleKey.
+    """
     node = effect.meta.get(bundles.NODE, "")
     if not node or "/" in node or key_of is None:
         return
     file = directory / f"{node}.key"
     if effect.operation == "stop":
-        with contextlib.suppress(OSError):  # a stop must not fail for it; the next start replaces it
+        with contextlib.suppress(OSError):  # This must not fail the stop. The next start replaces the file.
             file.unlink()
     elif effect.operation == "start":
         try:

@@ -1,4 +1,4 @@
-"""The environment of an agent's run: the whole OCF contract.
+"""Builds the environment variables with which agents run, including all that OCF requires.
 
 Source: OCF resource agent API 1.1; the environments that Pacemaker 2.1.5 gave to real agents.
 """
@@ -31,11 +31,11 @@ _SHARED = {
 }
 _NOT_INHERITED = frozenset({"VIRTUAL_ENV", "NOTIFY_SOCKET"})
 PATH_DEFAULT = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-EMPTY_LIST = " "  # an empty list of a notification is one blank, so that agents see that it is there
+EMPTY_LIST = " "  # An empty notification list is a single space, so that agents see that the variable is set.
 
 
 def shared_environment(settings: AgentSettings, inherited: Mapping[str, str]) -> dict[str, str]:
-    """What every agent gets, whatever its class."""
+    """Return the variables that agents of every class get."""
     environment = {
         name: value for name, value in python.without_variables(inherited).items() if name not in _NOT_INHERITED
     }
@@ -57,6 +57,7 @@ def fence_environment(shared: Mapping[str, str]) -> dict[str, str]:
 
 
 def ocf_environment(shared: Mapping[str, str], settings: AgentSettings, effect: RunAgent) -> dict[str, str]:
+    """Return the complete environment for one action of an OCF agent."""
     environment = executor_environment(shared)
     environment |= ocf_basics(settings, effect.provider or "", effect.agent)
     environment["OCF_RESOURCE_INSTANCE"] = effect.resource
@@ -80,6 +81,7 @@ def ocf_environment(shared: Mapping[str, str], settings: AgentSettings, effect: 
 
 
 def ocf_basics(settings: AgentSettings, provider: str, agent: str) -> dict[str, str]:
+    """Return the OCF variables that do not depend on a resource or an action."""
     return {
         "OCF_RA_VERSION_MAJOR": "1",
         "OCF_RA_VERSION_MINOR": "1",
@@ -91,5 +93,7 @@ def ocf_basics(settings: AgentSettings, provider: str, agent: str) -> dict[str, 
 
 
 def _is_name(name: str) -> bool:
-    """The kernel takes no "=" or zero in a name; a parameter called so cannot be given to an agent at all."""
+    """Return whether this can be a variable name. A parameter whose name contains "=" or NUL cannot be passed to an
+    agent.
+    """
     return "=" not in name and "\0" not in name

@@ -1,12 +1,14 @@
-"""Which actions are under way, in files that outlive the manager: written before an agent is executed, removed after.
+"""Records the agent actions in flight, in files that outlive the manager process.
 
-A manager that comes back ends what its predecessor left in the middle of an action, by process group; never a service
-that an agent started and left running, and never a stranger who got the same number (the start time tells).
-Files: RUN_DIR/ledger/NUMBER, fields separated by tabs; a second line is added once the process exists. They need no
-fsync: they are about processes, which no more outlive the machine than files in /run do.
+An entry is written before the agent is executed and removed afterwards. A restarted manager kills the process groups of
+the actions that its predecessor left unfinished. It never kills a service that an agent started and left running, nor
+an unrelated process that reuses the PID (the start time tells them apart).
 
-An action whose entry cannot be written runs all the same. Its mark then holds what the entry would, and the next manager finds the agent
-by that mark in /proc.
+The files are RUN_DIR/ledger/NUMBER, with tab-separated fields; a second line is added once the process exists. They
+need no fsync, because neither the processes nor the files in /run survive a reboot.
+
+Each agent also gets a *mark*, an environment variable that identifies the action. If the entry cannot be written, the
+action still runs. Its mark then holds the entry's data, and the next manager finds the agent by that mark in /proc.
 """
 
 from __future__ import annotations
@@ -24,21 +26,24 @@ from quorate.host.services.processes import read_user
 
 from .process import acts, kill_group
 
-MARK = "QUORATE_ACTION"  # environment variable by which a process is found whose number is not in the ledger yet
+# The environment variable that identifies a process whose PID is not in the ledger yet.
+MARK = "QUORATE_ACTION"
 END_GRACE_S = 5.0
 _FORKED_WITHOUT_EXEC = 0x40  # PF_FORKNOEXEC, in the flags of /proc/PID/stat
 
 
 class Orphan(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of a predecessor's action. outcome: "ended", "gone" (it was over), "survives" (cannot be ended)."""
+    """An action that a previous manager left behind, and what became of it."""
 
     key: str
-    what: str
+    what: str  # The agent's path and the operation.
     pid: int
-    outcome: str
+    outcome: str  # "ended" (killed now), "gone" (had already exited) or "survives" (could not be killed).
 
 
 class Ledger:
+    """The directory of entries for the actions in flight."""
+
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self._boot_id = boot_id()
@@ -46,9 +51,12 @@ class Ledger:
         self._prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
     def begin(self, key: str, what: str) -> tuple[Path | None, str]:
-        """Enter an action before its agent is executed. Return the entry's path, and the mark for its environment.
+        """Record an action before its agent is executed. Return the entry's path, and the mark for the agent's
+        environment.
 
-        The path is None if the entry cannot be written. The agent must then be a new process, so that /proc shows its mark."""
+        The path is None if the entry cannot be written. The agent must then be a new process, so that /proc shows its
+        mark.
+        """
         self._number += 1
         name = f"{self._prefix}-{self._number}"
         path = self.directory / name
@@ -62,19 +70,21 @@ class Ledger:
         return path, name
 
     def spawned(self, path: Path | None, pid: int) -> None:
-        """Add the agent's process to its entry. If that fails, the next manager finds the process by its mark."""
+        """Add the agent's PID and start time to its entry. If that fails, the next manager finds the process by its
+        mark.
+        """
         if path is not None:
             with contextlib.suppress(OSError), open(path, "a", encoding="utf-8") as file:
                 file.write(f"{pid}\t{start_time(pid) or 0}\n")
 
     def end(self, path: Path | None) -> None:
-        """Remove an entry. One that cannot be removed does no harm: the next manager finds that its process is gone."""
+        """Remove an entry. A failure does no harm: the next manager will find that the process is gone."""
         if path is not None:
             with contextlib.suppress(OSError):
                 path.unlink()
 
     def end_orphans(self) -> list[Orphan]:
-        """End every action of a previous manager that is still under way. Waits for their end, END_GRACE_S at most."""
+        """Kill every action of a previous manager that is still running, and wait up to END_GRACE_S for them to exit."""
         orphans: list[Orphan] = []
         waiting: list[tuple[str, str, int, int]] = []
         entries = [path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._prefix)]
@@ -99,13 +109,13 @@ class Ledger:
         return orphans
 
     def _unrecorded(self) -> Iterator[tuple[str, str, int, int]]:
-        """Yield (key, what, pid, start time) of the agents that a previous manager has run without an entry."""
+        """Yield (key, command line, PID, start time) of the agents that a previous manager ran without an entry."""
         wanted = os.fsencode(f"{MARK}={_plain(str(self.directory))}\t")
         for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
             try:
                 if (
                     not _may_be_agent(pid) or read_user(pid) != os.getuid()
-                ):  # any user can put a mark into an environment
+                ):  # Any user can put a mark into an environment.
                     continue
                 environment = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
                 command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
@@ -122,7 +132,7 @@ class Ledger:
                 yield fields[1], fields[2], pid, start_time(pid) or 0
 
     def _running(self, path: Path) -> tuple[str, str, int, int] | None:
-        """Read an entry as (key, what, pid, start time); None for one of an earlier boot or without meaning."""
+        """Return an entry as (key, command line, PID, start time), or None if it is invalid or from an earlier boot."""
         try:
             lines = path.read_text(encoding="utf-8", errors="strict").splitlines()
         except (OSError, UnicodeDecodeError):
@@ -138,8 +148,10 @@ class Ledger:
 
 
 def find_marked(mark: str, what: str) -> int:
-    """The leader of the group that was spawned with this mark; 0 if there is none. Services that the agent has started
-    bear the mark too; the agent is the one whose command line it is."""
+    """Return the PID of the process group leader that was spawned with this mark, or 0.
+
+    Services that the agent has started inherit the mark, so the command line must match too.
+    """
     wanted = f"{MARK}={mark}".encode()
     argument = what.split(" ", 1)[0].encode()
     for entry in sorted((entry for entry in os.listdir("/proc") if entry.isdigit()), key=int):
@@ -154,8 +166,11 @@ def find_marked(mark: str, what: str) -> int:
 
 
 def _may_be_agent(pid: int) -> bool:
-    """Return whether a process looks as a manager spawns it. Services inherit the mark, but a daemon leads a session or no group at all,
-    and a subshell of the agent has executed no program. Raises OSError."""
+    """Return whether a process looks like one that a manager has spawned.
+
+    Services inherit the mark, but a daemon either leads a session or leads no group, and a subshell of the agent has
+    not called exec. Raises OSError.
+    """
     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     group, session, flags = int(fields[2]), int(fields[3]), int(fields[6])
     return group == pid and session != pid and not flags & _FORKED_WITHOUT_EXEC
@@ -176,7 +191,9 @@ def boot_id() -> str:
 
 
 def start_time(pid: int) -> int | None:
-    """Clock ticks after boot at which the process began (field 22 of its stat); None when it is gone or a zombie."""
+    """Return the process's start time in clock ticks since boot (field 22 of its stat), or None if it is gone or a
+    zombie.
+    """
     try:
         text = Path(f"/proc/{pid}/stat").read_bytes()
     except OSError:
@@ -188,4 +205,5 @@ def start_time(pid: int) -> int | None:
 
 
 def is_same_process(pid: int, started: int) -> bool:
+    """Return whether `pid` still belongs to the process with this start time."""
     return start_time(pid) == started

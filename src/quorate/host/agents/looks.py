@@ -1,7 +1,8 @@
-"""Looks at the processes of a slow action, before its time is over: at 70 % of it, and once more shortly before the end.
+"""Samples the processes of a slow agent action before it times out, to find out what it is waiting for.
 
-The look is a program of its own (`host/slowness/look.py`), which may take until the action's time is over. One that hangs on a dead disk
-goes on hanging, and is left alone; then there are fewer looks.
+A sample is taken at 70 % of the timeout, and again shortly before the end. The sampler is a separate program
+(`host/slowness/look.py`), which may run until the action times out. A sampler that hangs on a dead disk is left
+hanging, and fewer samples are taken as a result. `core/slowness` interprets the samples.
 """
 
 from __future__ import annotations
@@ -23,11 +24,13 @@ from quorate.model.decoding import decoded
 
 from .process import SpawnError, spawn
 
-SHARE, LAST_SHARE = 0.7, 0.6  # of the time that an action has: for the first look, and the least for the last one
-LIMIT_S = 5.0  # on a busy machine Python needs most of it to start
-LONGEST_S = 30.0  # for a look that begins early: where the action gets no processor, it gets none either
-SHORT_S = 4.0  # an action with less time is not looked at
-WINDOW_S = 1.0
+# Fractions of the timeout: the time of the first sample, and the earliest time of the last one.
+SHARE, LAST_SHARE = 0.7, 0.6
+LIMIT_S = 5.0  # The time reserved for a sampler. On a busy machine, Python needs most of it to start.
+# The limit for a sampler that starts early. If the action gets no CPU time, neither does the sampler.
+LONGEST_S = 30.0
+SHORT_S = 4.0  # An action with a shorter timeout is not sampled.
+WINDOW_S = 1.0  # How long the sampler observes the processes.
 _MARGIN_S = 0.2
 AT_ONCE_MAX = 4
 HANGING_MAX = 8
@@ -40,17 +43,16 @@ _LOOK = msgspec.json.Decoder(WaitSample)
 
 
 class Subject(msgspec.Struct, frozen=True):
-    """The processes to look at. `first`: the process of the action, or the keeper that runs it. `group`, `processes`: of the service, as
-    far as they are known."""
+    """The processes to sample."""
 
-    first: int
-    is_kept: bool = False
-    group: str = ""
-    processes: tuple[int, ...] = ()
+    first: int  # The PID of the action, or of the supervisor process that runs it.
+    is_kept: bool = False  # `first` is the supervisor process.
+    group: str = ""  # The service's cgroup, if known.
+    processes: tuple[int, ...] = ()  # The service's PIDs, if known.
 
 
 def command(subject: Subject, window_s: float) -> list[str]:
-    """The standard library is enough for it, and starts faster alone."""
+    """Return the sampler's command line. It needs only the standard library, and starts faster without site packages."""
     place, window = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
     processes = " ".join(map(str, subject.processes))
     kept = "kept" if subject.is_kept else ""
@@ -58,7 +60,7 @@ def command(subject: Subject, window_s: float) -> list[str]:
 
 
 def read(output: bytes) -> WaitSample | None:
-    """Decode what the program has seen. None: it came to no end, or another release has written it."""
+    """Decode the sampler's output. Return None if it is incomplete or was written by another release."""
     try:
         return decoded(_LOOK, output)
     except msgspec.MsgspecError:
@@ -66,16 +68,16 @@ def read(output: bytes) -> WaitSample | None:
 
 
 class SlowActions:
-    """Starts the looks at slow actions when they are due. `tell` hears what was seen, with the key of the action."""
+    """Starts samplers for slow actions when they are due, and passes each sample with its action's key to `on_sample`."""
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], tell: Callable[[str, WaitSample], None]) -> None:
         self._loop, self._environment, self._tell = loop, python.without_variables(environment), tell
         self._timers: dict[str, list[Timer]] = {}
-        self._under_way: dict[int, str] = {}  # pipes on which an answer is to come: whose
-        self._left: list[int] = []  # programs that were not seen to end yet
+        self._under_way: dict[int, str] = {}  # The output pipes of the running samplers.
+        self._left: list[int] = []  # The PIDs of samplers that have not been seen to exit.
 
     def begun(self, key: str, timeout_s: float, subject: Callable[[], Subject]) -> None:
-        """An action has begun. `subject` is asked when it is looked at."""
+        """Schedule the samples for an action. `get_target` is called when a sample is due."""
         last = max(timeout_s - LIMIT_S - _MARGIN_S, timeout_s * LAST_SHARE)
         times = [timeout_s * SHARE, last] if timeout_s * SHARE <= last - LIMIT_S else [last]
         limits = {at: min(LONGEST_S, timeout_s - at - _MARGIN_S) for at in times if timeout_s >= SHORT_S}
@@ -92,7 +94,7 @@ class SlowActions:
         try:
             pid, (output, errors) = spawn(command(subject(), WINDOW_S), self._environment, Path("/"), None)
         except SpawnError:
-            return  # then nobody can say why
+            return  # The delay will go unexplained.
         os.close(errors)
         self._left.append(pid)
         self._under_way[output] = key
@@ -109,7 +111,9 @@ class SlowActions:
                 self._over(pipe, pid, said)
 
     def _over(self, pipe: int, pid: int, said: bytearray) -> None:
-        """End a look, with its answer or without: a thread of the program may still wait for what it has looked at."""
+        """Kill a sampler, and deliver its sample if there is one. Even after it has answered, one of its threads may
+        still be blocked.
+        """
         self._loop.remove_reader(pipe)
         os.close(pipe)
         key = self._under_way.pop(pipe)

@@ -1,5 +1,7 @@
-"""How each class of agent is run: which program, with what arguments, environment and input, and what its code means. Also the metadata of
-the classes that have none of their own.
+"""Defines how each class of agent is run: the program, its arguments, environment and input, and the meaning of its
+exit code.
+
+It also generates metadata for the classes that provide none (LSB scripts and systemd units).
 
 Source: OCF resource agent API 1.1; Linux Standard Base, "Init Script Actions"; FenceAgentAPI; Pacemaker Administration.
 """
@@ -35,18 +37,17 @@ class UnknownAction(SaidError):
 
 
 class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
-    """How an action is executed: the program, its environment and its input. `lsb_status`: the exit code is one of an LSB status call.
-    `may_stay`: the program may stay loaded, if it can."""
+    """The command that executes an action, with its environment and input."""
 
     argv: tuple[str, ...]
     environment: dict[str, str]
     stdin: bytes | None = None
-    lsb: bool = False
-    lsb_status: bool = False
-    may_stay: bool = False
+    lsb: bool = False  # The exit code is an LSB code.
+    lsb_status: bool = False  # The exit code is that of an LSB `status` call.
+    may_stay: bool = False  # The agent may stay loaded between actions, if it supports that (`residents`).
 
     def code(self, exit_code: int) -> int:
-        """The OCF code of an exit code; a signal is an error."""
+        """Convert the process's exit code to an OCF code. Death by a signal is a generic error."""
         if exit_code < 0:
             return OCF_ERROR
         if not self.lsb:
@@ -57,7 +58,7 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def find(settings: AgentSettings, agent_class: str, provider: str | None, agent: str) -> str:
-    """The path of an agent. Raises NoSuchAgent."""
+    """Return the path of an agent. Raises NoSuchAgent."""
     return program(settings.folders(), agent_class, provider, agent, os.path.isfile)
 
 
@@ -87,13 +88,15 @@ def lsb_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgen
 def fence_plan(
     settings: AgentSettings, shared: Mapping[str, str], agent: str, action: str, parameters: Mapping[str, str]
 ) -> AgentCommand:
-    """Options on standard input, one to a line; they never appear among the arguments or in the environment."""
+    """Return the command for a fence agent. Options go to standard input, one per line, and never into arguments or the
+    environment.
+    """
     path = find(settings, "stonith", None, agent)
     options = {**parameters} if "action" in parameters else {"action": action, **parameters}
     return AgentCommand(argv=(path,), environment=fence_environment(shared), stdin=fence_input(options))
 
 
-# Metadata of init scripts, from the comment at their head, and of systemd units. They have no parameters.
+# Metadata for init scripts, from their header comment, and for systemd units. Neither has parameters.
 # Source: Linux Standard Base, "Comment Conventions for Init Scripts".
 
 
@@ -112,6 +115,7 @@ def lsb_metadata(path: Path) -> bytes:
 
 
 def service_metadata(name: str, short: str, long: str, actions: tuple[tuple[str, str], ...]) -> bytes:
+    """Return OCF metadata XML for an agent without parameters. `actions` are (name, timeout in seconds) pairs."""
     lines = [
         '<?xml version="1.0"?>',
         f'<resource-agent name="{escape(name)}" version="0.1">',

@@ -1,7 +1,8 @@
-"""One run of a program: its own process group, bounded output, ended as a whole at its timeout.
+"""Runs one program in its own process group, with bounded output, and kills the whole group at its timeout.
 
-The end is the end of the process (a pidfd), not the end of its output: services that an agent starts may hold the pipes
-open for ever. `posix_spawn` costs half a millisecond whatever the size of this process and its limit of open files.
+A run ends when the process exits (watched through a pidfd), not when its output closes, because services that an agent
+starts may keep the pipes open forever. `posix_spawn` takes half a millisecond regardless of this process's size and
+open file limit.
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ from quorate.model.words import SaidError
 
 UMASK = 0o026
 STDIN_BYTES_MAX = 60_000  # written at once into an empty pipe, which holds 64 KiB
-STDOUT_BYTES_MAX = 1024 * 1024  # the first: metadata, lists
-STDERR_BYTES_MAX = 64 * 1024  # the last: reasons
-KILL_GRACE_S = 5.0  # after SIGKILL; then what it does is unknown
-_LOOK_S = 0.02  # between two looks whether a group that was killed is gone
-_SCAN_S = 0.25  # between two readings of /proc
-_ASKED_MAX = 1000  # groups
-DRAIN_READS_MAX = 64  # of what is left in the pipes when the process has ended
+STDOUT_BYTES_MAX = 1024 * 1024  # The beginning is kept, for metadata and lists.
+STDERR_BYTES_MAX = 64 * 1024  # The end is kept, for exit reasons.
+KILL_GRACE_S = 5.0  # A process that outlives SIGKILL for this long is in an unknown state.
+_LOOK_S = 0.02  # The interval between checks whether a killed group is gone.
+_SCAN_S = 0.25  # The minimum interval between scans of /proc.
+_ASKED_MAX = 1000
+DRAIN_READS_MAX = 64  # Limits the reading of leftover output after the process has exited.
 _READ_BYTES = 64 * 1024
 REASON_PREFIX = b"ocf-exit-reason:"
 _DEFAULT_SIGNALS = tuple(
@@ -39,21 +40,22 @@ _DEFAULT_SIGNALS = tuple(
 
 
 class Exit(msgspec.Struct, frozen=True, kw_only=True):
-    """How a process has ended. `code`: exit code, or minus the signal. `survives`: it could not be ended; nothing is known of what it
-    does."""
+    """The result of a process."""
 
-    code: int
+    code: int  # The exit code, or the negated signal number.
     timed_out: bool = False
     killed: bool = False
-    survives: bool = False
+    survives: bool = False  # The process could not be killed, and may still be doing anything.
     output: bytes = b""
     errors: bytes = b""
-    reason: str = ""
+    reason: str = ""  # The last `ocf-exit-reason:` on standard error.
     execution_ms: int = 0
 
 
 class SpawnError(SaidError):
-    """The program could not be executed. `missing`: there is none."""
+    """The program could not be executed. `missing` means that it does not exist, and `forbidden` that permission was
+    denied.
+    """
 
     def __init__(self, message: Said, *, missing: bool = False, forbidden: bool = False) -> None:
         super().__init__(message)
@@ -69,7 +71,7 @@ def spawn_error(program: str, number: int) -> SpawnError:
 
 
 class _Output(msgspec.Struct):
-    """What is kept of a stream, and the last exit reason seen in it."""
+    """The retained part of an output stream, and the last exit reason in the discarded part."""
 
     limit: int
     keep_last: bool
@@ -99,9 +101,12 @@ def _last_reason(text: bytes) -> bytes:
 
 
 class RunningProcess:
-    """A process that runs with a time-out. It is spawned by the constructor, which may raise SpawnError. `on_exit` is called once, never
-    from inside it; `on_gone` after an exit with `survives`, when it has ended after all. `on_killing` gets its PID just before it is
-    killed with its process group."""
+    """A process that runs with a timeout. The constructor spawns it, and may raise SpawnError.
+
+    - `on_exit` is called once, and never from inside the constructor.
+    - `on_gone` is called if a process that was reported with `survives` exits later.
+    - `on_killing` is called with the PID just before the process group is killed.
+    """
 
     def __init__(
         self,
@@ -141,7 +146,7 @@ class RunningProcess:
         return spawn(argv, environment, directory, stdin)
 
     def kill(self) -> None:
-        """End the whole group; `on_exit` follows with `killed`."""
+        """Kill the whole process group. `on_exit` follows with `killed` set."""
         if not self._told and not self._timed_out:
             self._killed = True
             self._end_group()
@@ -158,7 +163,8 @@ class RunningProcess:
         self._timer = self._loop.call_later(KILL_GRACE_S, self._survives)
 
     def _survives(self) -> None:
-        self._tell(Exit(code=-signal.SIGKILL, survives=True, **self._common()))  # goes on being watched, to be reaped
+        # The process is still watched, so that it gets reaped.
+        self._tell(Exit(code=-signal.SIGKILL, survives=True, **self._common()))
 
     def _ended(self) -> None:
         pid, status = os.waitpid(self.pid, os.WNOHANG)
@@ -167,7 +173,7 @@ class RunningProcess:
         self._loop.remove_reader(self._pidfd)
         os.close(self._pidfd)
         if self._timed_out or self._killed:
-            kill_group(self.pid)  # children that were forked while the group was being ended
+            kill_group(self.pid)  # This catches children that were forked while the group was being killed.
         for pipe in list(self._open):
             for _ in range(DRAIN_READS_MAX):
                 if not self._readable(pipe):
@@ -176,8 +182,9 @@ class RunningProcess:
         self._group_ended(os.waitstatus_to_exitcode(status))
 
     def _group_ended(self, code: int) -> None:
-        """Report the end of the process once its group has ended. At a timeout the children count as well: a mount that hangs in the kernel
-        does its work all the same."""
+        """Report the exit. After a timeout, first wait for the children too: a mount that hangs in the kernel may still
+        complete.
+        """
         if self._timed_out and _groups.acts(self.pid):
             self._loop.call_later(KILL_GRACE_S if self._told else _LOOK_S, self._group_ended, code)
             return
@@ -203,7 +210,7 @@ class RunningProcess:
             self._on_exit(ended)
 
     def _readable(self, pipe: int) -> bool:
-        """Take one piece of output; False when there is nothing (more) to read."""
+        """Read one chunk of output. Return False if there is nothing to read."""
         kept = self._open.get(pipe)
         if kept is None:
             return False
@@ -226,26 +233,31 @@ class RunningProcess:
 
 
 def keep_descriptors_private() -> None:
-    """What this process itself has inherited is not for agents either: a service would keep it open for ever."""
+    """Mark this process's inherited descriptors as close-on-exec. A service that inherited one would keep it open
+    forever.
+    """
     for name in os.listdir("/proc/self/fd"):
         descriptor = int(name)
         if descriptor > 2:
             try:
                 os.set_inheritable(descriptor, False)
             except OSError:
-                pass  # the listing's own
+                pass  # This was the descriptor of the directory listing.
 
 
 def kill_group(pid: int) -> None:
     try:
         os.killpg(pid, signal.SIGKILL)
     except (ProcessLookupError, PermissionError):
-        pass  # nobody is left in it
+        pass  # The group has no processes left.
 
 
 class _Groups:
-    """Process groups with more than zombies in them. All of /proc is read for it, so once for all who ask, and not more often than
-    `_SCAN_S`: when storage dies, many agents hang at once."""
+    """A cache of the process groups that contain a live (non-zombie) process.
+
+    Finding them means scanning all of /proc, so one scan serves all callers for `_SCAN_S`. This matters when storage
+    fails and many agents hang at once.
+    """
 
     def __init__(self) -> None:
         self._read_at = 0.0
@@ -260,7 +272,7 @@ class _Groups:
         now = time.clock_gettime(time.CLOCK_BOOTTIME)
         if (
             now - self._read_at > _SCAN_S or group not in self._asked
-        ):  # one that is new may have begun after the last look
+        ):  # A new group may have started after the last scan.
             self._read_at, self._acting = now, frozenset(self._read())
             self._asked = {group, *(self._asked if len(self._asked) < _ASKED_MAX else ())}
         return group in self._acting
@@ -279,15 +291,17 @@ _groups = _Groups()
 
 
 def acts(group: int) -> bool:
-    """Whether a process group still does something, also when its first process has ended."""
+    """Return whether a process group has a live process, even if its leader has exited."""
     return _groups.acts(group)
 
 
 def spawn(
     argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | int | None
 ) -> tuple[int, tuple[int, int]]:
-    """Start a program. Return its process number, and where its output and errors can be read. `stdin`: what it reads, or a descriptor to
-    read from. Raises SpawnError."""
+    """Start a program. Return its PID, and the pipes for its standard output and standard error.
+
+    `stdin` is the input data, or a descriptor to read from. Raises SpawnError.
+    """
     if isinstance(stdin, bytes) and len(stdin) > STDIN_BYTES_MAX:
         raise SpawnError(say("reasons.long-parameters", program=argv[0], most=STDIN_BYTES_MAX))
     opened: list[int] = []
@@ -331,8 +345,11 @@ def _pipe(opened: list[int]) -> tuple[int, int]:
 def _spawn_in(
     directory: Path, argv: Sequence[str], environment: Mapping[str, str], actions: list[tuple[int, int, int]]
 ) -> int:
-    """Spawn a program in a directory. posix_spawn knows no directory, umask or OOM score: they are this process's own for the moment of the
-    call."""
+    """Spawn a program in a directory.
+
+    `posix_spawn` cannot set the directory, umask or OOM score, so this process changes its own for the duration of the
+    call.
+    """
     here = os.open(".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     umask = os.umask(UMASK)
     try:

@@ -1,9 +1,10 @@
-"""A resource agent that stays loaded: one line on standard input for each action, one on standard output with what came of it.
+"""The program that keeps a Python resource agent loaded between actions.
 
-`python -IBS resident_program.py AGENT`, started by `residents`. The agent is a Python program whose `main()` does the action that
-`sys.argv` and `os.environ` name, and returns its exit code. This process ends when its input does.
+`residents` starts it as `python -IBS resident_program.py AGENT`. It reads one JSON line per action from standard input,
+and writes one line with the result to standard output. The agent's `main()` must execute the action given by `sys.argv`
+and `os.environ`, and return its exit code. The process exits when its input is closed.
 
-It runs apart from the rest of the program, so it uses the standard library alone.
+It runs separately from the rest of quorate, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -14,12 +15,13 @@ import os
 import sys
 from typing import Any
 
-# Of what an action says, the first and the last. In an answer a character takes up to 12 bytes, and 1 MiB of it is read (`process`).
+# The beginning of an action's output and the end of its errors are kept. A character takes up to 12 bytes in the reply,
+# and `process` reads at most 1 MiB.
 OUTPUT_CHARS_MAX, ERRORS_CHARS_MAX = 64 * 1024, 16 * 1024
 
 
 def load(path: str) -> dict[str, Any]:
-    """The agent's names, as an import would give them."""
+    """Execute the agent's source as an import would, and return its globals."""
     names: dict[str, Any] = {"__name__": "resident", "__file__": path}
     with open(path, "rb") as file:
         exec(compile(file.read(), path, "exec"), names)
@@ -27,7 +29,7 @@ def load(path: str) -> dict[str, Any]:
 
 
 def act(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict[str, Any]:
-    """Exit code, output and errors, as a process of its own would have them."""
+    """Run one action, and return the exit code, output and errors that a separate process would have produced."""
     os.environ.clear()
     os.environ.update(environment)
     sys.argv[1:] = [action]
@@ -37,7 +39,7 @@ def act(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict
     except SystemExit as end:
         code = exit_code(end.code)
     except Exception:
-        import traceback  # which an action needs that fails by a mistake of its agent alone
+        import traceback  # Imported late, because it is needed only if the agent has a bug.
 
         traceback.print_exc()
         code = 1
@@ -46,7 +48,7 @@ def act(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict
 
 
 def move(group: str) -> None:
-    """Move this process, and with it what it starts, into a control group. Without the right to, it stays where it is."""
+    """Move this process, and so the processes that it starts, into a cgroup. Do nothing if that is not permitted."""
     try:
         with open(f"{group}/cgroup.procs", "w") as file:
             file.write("0")
@@ -55,7 +57,7 @@ def move(group: str) -> None:
 
 
 def exit_code(given: object) -> int:
-    """The exit code that Python and the kernel make of what `sys.exit` is given."""
+    """Return the exit code that a process would have after `sys.exit(status)`."""
     if given is None or isinstance(given, int):
         return int(given or 0) & 0xFF
     print(given, file=sys.stderr)
@@ -66,20 +68,20 @@ def main() -> None:
     answers = os.fdopen(os.dup(1), "wb", buffering=0)
     null = os.open(os.devnull, os.O_RDWR)
     requests = os.fdopen(os.dup(0), "rb")
-    for descriptor in (0, 1):  # what an action starts has nothing to do with either
+    for descriptor in (0, 1):  # Keep the request and reply pipes away from the processes that an action starts.
         os.dup2(null, descriptor)
     os.close(null)
     agent = load(sys.argv[1])
     sys.argv[0] = sys.argv[1]
     for line in requests:
         asked = json.loads(line)
-        if group := asked.get("group"):  # what this action leaves running belongs to the service
+        if group := asked.get("group"):  # Whatever this action leaves running belongs to the service's cgroup.
             move(group)
         answer = act(agent, asked["action"], asked["environment"])
         if group:
             move(
                 os.path.dirname(os.path.dirname(group))
-            )  # `services/NAME` lies in the group that this process comes from
+            )  # Move back: `services/NAME` is inside this process's original cgroup.
         answers.write(json.dumps(answer).encode() + b"\n")
 
 

@@ -1,7 +1,8 @@
-"""Resource agents that stay loaded between their actions, because clients wait while a program starts.
+"""Keeps resource agents loaded between actions, so that clients do not have to wait for the agent to start up.
 
-An agent that can do this says so in its first lines (`STAYS`). Its first action runs like any other; after it a process that has loaded
-the agent waits for the next one (`resident_program`). An action that finds none waiting runs like any other, too.
+An agent opts in with a comment in its first lines (`STAYS_LOADED_MARKER`). Its first action runs as a normal process.
+Afterwards a *resident*, a process that has the agent loaded (`resident_program`), waits for the next action. An action
+that finds no idle resident also runs as a normal process.
 """
 
 from __future__ import annotations
@@ -23,10 +24,10 @@ from . import resident_program
 from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
 
 STAYS = b"# quorate: may stay loaded"
-RESIDENTS_MAX = 3  # of each agent
-PAUSE_S = 2.0  # after an action: what the cluster does next comes first
+RESIDENTS_MAX = 3  # Per agent.
+PAUSE_S = 2.0  # The delay before a resident is loaded, so that the cluster's next actions go first.
 _HEAD_BYTES = 2048
-_State = tuple[int, ...]
+_State = tuple[int, ...]  # The modification times of an agent's files.
 
 
 class _Answer(msgspec.Struct, frozen=True):
@@ -40,7 +41,10 @@ _ENCODER = msgspec.json.Encoder()
 
 
 class Resident:
-    """An agent's process that stays loaded between actions. `state`: of the agent's files when it was loaded. Raises SpawnError."""
+    """A process that keeps an agent loaded between actions.
+
+    `state` has the modification times of the agent's files when it was loaded. Raises SpawnError.
+    """
 
     def __init__(self, program: Path, state: _State, environment: Mapping[str, str], directory: Path) -> None:
         self.program, self.state = program, state
@@ -54,19 +58,21 @@ class Resident:
         finally:
             os.close(source)
         self._open: tuple[int, ...] = (self._requests, *self._pipes)
-        self.is_at_work = False  # then its action waits for its end, and nobody else may
+        self.is_at_work = False  # While it is busy, only its `ResidentRun` may reap it.
         self._has_ended = False
 
     def ask(self, request: bytes) -> None:
         os.write(self._requests, request)
 
     def pipes(self) -> tuple[int, int]:
-        """Copies of the pipes for output and errors, for one action, which closes them."""
+        """Return duplicates of the output and error pipes for one action, which must close them."""
         output, errors = self._pipes
         return os.dup(output), os.dup(errors)
 
     def has_ended(self) -> bool:
-        """Whether the process has ended. Ask until it has: else the kernel would keep what is left of it."""
+        """Return whether the process has exited, and reap it if so. Keep calling this until it has, or a zombie
+        remains.
+        """
         if not self._has_ended and not self.is_at_work:
             try:
                 self._has_ended = os.waitpid(self.pid, os.WNOHANG) != (0, 0)
@@ -77,27 +83,32 @@ class Resident:
         return self._has_ended
 
     def ended(self) -> None:
-        """Note that the process has ended in an action, whose `ResidentRun` has seen it. Its number may be another child's soon, whose end
-        is not for `has_ended`."""
+        """Record that the process exited during an action, and that its `ResidentRun` reaped it.
+
+        Another child may soon reuse the PID, and `has_ended` must not reap that one.
+        """
         self._has_ended = True
         self.close()
 
     def close(self) -> None:
-        """Close the pipes. The process ends when it has nothing to do."""
+        """Close the pipes. The process exits once it is idle."""
         for descriptor in self._open:
             os.close(descriptor)
         self._open = ()
 
 
 class ResidentRun(RunningProcess):
-    """One action of a resident: it is over with the answer. Killed, or too late, it ends as a process of its own does.
-    `on_free`: the resident can be used again. Raises BrokenPipeError if that has ended before it could begin."""
+    """One action in a resident, which is complete when the reply arrives.
+
+    If it is killed or times out, it is handled like a separate process. `on_free` is called when the resident can be
+    reused. Raises BrokenPipeError if the resident exited before the action could begin.
+    """
 
     def __init__(
         self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **more: Any
     ) -> None:
         self._resident, self._on_free = resident, on_free
-        self._has_ended = False  # the resident, and with it this action
+        self._has_ended = False  # The resident has exited, which also ends this action.
         super().__init__(loop, (), {}, **more)
         try:
             resident.ask(request)
@@ -116,7 +127,7 @@ class ResidentRun(RunningProcess):
         return is_more
 
     def _let_go(self) -> None:
-        """The process has nothing more to tell of this action."""
+        """Stop watching the resident for this action."""
         self._resident.is_at_work = False
         self._timer.cancel()
         self._loop.remove_reader(self._pidfd)
@@ -136,29 +147,31 @@ class ResidentRun(RunningProcess):
         super()._ended()
 
     def _group_ended(self, code: int) -> None:
-        """Report that the resident has ended in the action. Without an answer nothing has succeeded."""
+        """Report that the resident exited during the action. Without a reply, the action counts as failed."""
         self._resident.ended()
         self._output.data.clear()
         super()._group_ended(code or 1)
 
 
 class Residents:
-    """The pool of agents that stay loaded. `environment`, `directory`: of all agents."""
+    """The pool of residents. `environment` and `directory` are shared by all agents."""
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], directory: Path) -> None:
         self._loop, self._environment, self._directory = loop, environment, directory
         self._idle: dict[Path, list[Resident]] = defaultdict(list)
-        self._all: dict[Path, list[Resident]] = defaultdict(
-            list
-        )  # with those that are at work, and some that have ended
+        self._all: dict[Path, list[Resident]] = defaultdict(list)  # Includes busy residents, and some that have exited.
         self._loading: set[Path] = set()
+        # By agent: its modification time, and whether it has the marker.
         self._able: dict[Path, tuple[int, bool]] = {}
 
     def run(
         self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **more: Any
     ) -> ResidentRun | None:
-        """Run an action in a resident. None: no resident is free for it. `group`: the service's control group, for an action that may bring
-        it to life. `more`: as for RunningProcess."""
+        """Run an action in a resident. Return None if none is available.
+
+        `group` is the service's cgroup, for an action that may start the service. `process_options` are passed to
+        `RunningProcess`.
+        """
         state = self._state(program)
         if state is None:
             return None
@@ -168,13 +181,15 @@ class Residents:
             try:
                 return ResidentRun(self._loop, resident, request, free, directory=self._directory, **more)
             except BrokenPipeError:
-                continue  # it has died since it was looked at
+                continue  # The resident has died since it was checked.
         self._load_later(program)
         return None
 
     def _state(self, program: Path) -> _State | None:
-        """The times of the last change of the agent and the modules beside it, which are not where a link to the agent is; None: it cannot
-        stay loaded."""
+        """Return the modification times of the agent and the modules beside it, or None if it cannot stay loaded.
+
+        If the agent is a symbolic link, its modules are beside the link's target.
+        """
         try:
             changed = program.stat().st_mtime_ns
             if program not in self._able or self._able[program][0] != changed:
@@ -186,9 +201,10 @@ class Residents:
             modules = sorted(each for each in folder.iterdir() if each.suffix == ".py")
             return changed, *(each.stat().st_mtime_ns for each in (folder, *modules))
         except OSError:
-            return None  # who runs it says why
+            return None  # Running the agent normally will report the error.
 
     def _take(self, program: Path, state: _State) -> Resident | None:
+        """Return an idle resident that has the current version of the agent, or None. Outdated ones are closed."""
         while self._idle[program]:
             resident = self._idle[program].pop()
             if resident.state == state and not resident.has_ended():
@@ -210,7 +226,7 @@ class Residents:
         try:
             resident = Resident(program, state, self._environment, self._directory)
         except (OSError, SpawnError):
-            return  # the next action runs by itself, and says what is wrong
+            return  # The next action runs as a normal process, and reports the error.
         self._all[program].append(resident)
         self._idle[program].append(resident)
 

@@ -1,7 +1,9 @@
-"""Carries out RunAgent, RunFenceAgent, KillAgent and LoadMetadata on the daemon's event loop.
+"""Executes the effects RunAgent, RunFenceAgent, KillAgent and LoadMetadata on the daemon's event loop.
 
-Every RunAgent and RunFenceAgent is answered by exactly one AgentExited (one with `alive` is followed by another when it is gone
-after all), every LoadMetadata by one MetadataLoaded, and never from inside the call. The ledger is written before a program is executed.
+Every RunAgent and RunFenceAgent is answered by exactly one AgentExited. The exception is an AgentExited with `alive`,
+which is followed by a second one when the process finally exits. Every LoadMetadata is answered by one MetadataLoaded.
+No answer is delivered from inside the call. Each action is recorded in the `ledger` before its program is executed, so
+that a restarted manager can find it.
 """
 
 from __future__ import annotations
@@ -89,8 +91,9 @@ class AgentRunner:
         self._running: dict[str, RunningProcess] = {}
         self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
         self._metadata: dict[str, tuple[int, bytes]] = {}
-        self._readers: set[asyncio.Task[None]] = set()  # of units' metadata
-        self._loading: dict[str, list[Told]] = {}  # agents whose metadata is being read: who asks
+        self._readers: set[asyncio.Task[None]] = set()  # Tasks that read the metadata of systemd units.
+        # The waiting callbacks, by agent whose metadata is being read.
+        self._loading: dict[str, list[Told]] = {}
         self._reloading: set[str] = set()  # keys of reloads that wait for their agent's metadata
         self._systemd = Systemd(settings)
         self._log = AgentsLog(settings.agents_log)
@@ -98,14 +101,16 @@ class AgentRunner:
         self._number = 0
 
     def prepare(self) -> list[Orphan]:
-        """Prepare for the first action: make the directories that agents expect, and end what a previous manager left."""
+        """Prepare for the first action: create the directories that agents expect, and kill the actions that a previous
+        manager left.
+        """
         keep_descriptors_private()
         with contextlib.suppress(OSError):  # actions then run without entries
             directories.own(self.ledger.directory, 0o700)
         self.services.prepare()
         self._log.prepare()
         if os.geteuid() == 0 and not AGENT_RESOURCES.exists():
-            with contextlib.suppress(OSError):  # an agent that needs it says so
+            with contextlib.suppress(OSError):  # An agent that needs it will report the error.
                 directories.own(AGENT_RESOURCES, 0o1755)
         return self.ledger.end_orphans()
 
@@ -122,10 +127,13 @@ class AgentRunner:
 
     @property
     def running(self) -> int:
+        """The number of actions in flight."""
         return len(self._running) + len(self._tasks) + len(self._reloading)
 
     def _run_agent(self, effect: fx.RunAgent, is_resolved: bool = False) -> None:
-        """Run an action of a resource agent. `is_resolved`: the operation has the name under which the agent knows it."""
+        """Run an action of a resource agent. `is_resolved` means that a reload already has the action name that the
+        agent supports.
+        """
         try:
             agent_class = self._resolved(effect.agent_class, effect.agent)
             if agent_class == "ocf" and effect.operation in RELOADS and not is_resolved:
@@ -160,14 +168,14 @@ class AgentRunner:
         self._start(effect.key, plan, effect.operation, effect.timeout_ms, hidden, logged, effect)
 
     def _logged(self, effect: fx.RunAgent, begun: int, exit: Exit) -> str:
-        """What an agent that failed has written to its log, and often nowhere else."""
+        """Return what a failed agent wrote to its log, which is often its only error output."""
         is_probe = effect.operation == "monitor" and not effect.interval_ms
         if exit.killed or exit.code in _EXPECTED or is_probe and exit.code == OCF_NOT_RUNNING:
             return ""
         return self._log.complaints(begun, effect.resource, late=exit.timed_out)
 
     def _reload(self, effect: fx.RunAgent) -> None:
-        """Give changed parameters to what runs, by the action that the agent has for it."""
+        """Pass changed parameters to a running resource, using the reload action that the agent's metadata names."""
 
         def told(loaded: ev.MetadataLoaded) -> None:
             if effect.key not in self._reloading:
@@ -187,8 +195,11 @@ class AgentRunner:
         self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", told)
 
     def _revealed(self, effect: fx.RunAgent) -> fx.RunAgent:
-        """The action with its secrets filled in. What is to be stopped is stopped without them when they are not there: nothing stays
-        running for want of a password. Raises SecretError."""
+        """Return the action with its secrets filled in.
+
+        A stop proceeds without them if they are unavailable, so that nothing keeps running for lack of a password.
+        Raises SecretError.
+        """
         try:
             found = with_secrets(self._secrets, effect.resource, effect.parameters)
         except SecretError:
@@ -198,8 +209,12 @@ class AgentRunner:
         return effect if found == effect.parameters else msgspec.structs.replace(effect, parameters=found)
 
     def _resolved(self, agent_class: str, agent: str) -> str:
-        """The class by which an agent is run. `service` is an init script if there is one, else a systemd unit. systemd knows more units
-        than there are files for: made by its generators, or running while their file is gone. Raises NoSuchAgent."""
+        """Return the class with which an agent is run. `service` means an init script if there is one, otherwise a
+        systemd unit.
+
+        A unit need not have a file: it may come from a generator, or still run after its file was removed. Raises
+        NoSuchAgent.
+        """
         if agent_class not in ("service", "systemd"):
             return agent_class
         if not is_name(agent_class, agent):
@@ -213,6 +228,7 @@ class AgentRunner:
         return "lsb"
 
     def _run_unit(self, effect: fx.RunAgent) -> None:
+        """Run an action on a systemd unit, as an asyncio task."""
         begun, wall = time.clock_gettime(time.CLOCK_BOOTTIME), int(time.time())
 
         operation = self._systemd.operation(effect.agent, effect.operation)
@@ -244,7 +260,7 @@ class AgentRunner:
             return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=said)
 
         def ended(task: asyncio.Task[ev.AgentExited]) -> None:
-            """Report the end of the task, also of one that was cancelled before its first step, in which nothing of `run` was run."""
+            """Report the task's result. This also covers a task that was cancelled before `run` began."""
             self._tasks.pop(effect.key, None)
             exited = ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
             elapsed = int((time.clock_gettime(time.CLOCK_BOOTTIME) - begun) * 1000)
@@ -279,8 +295,13 @@ class AgentRunner:
         logged: Callable[[Exit], str] | None = None,
         action: fx.RunAgent | None = None,
     ) -> None:
-        """Start an agent's process. `hidden`: secrets that the agent is given. What it says is for logs, the status and alerts, so they are
-        taken out of that. `logged`: finds what it has said elsewhere than on standard error. `action`: None for fence agents."""
+        """Start an agent's process, and deliver its result when it exits.
+
+        - `secrets` are the secret values that the agent receives. They are masked in its output, which goes to logs,
+          the status and alerts.
+        - `log_reader` returns the errors that the agent wrote somewhere other than standard error.
+        - `action` is None for fence agents.
+        """
         service = action.resource if action is not None else ""
         definition = (
             ServiceDefinition.of(action.agent, action.parameters)
@@ -296,7 +317,8 @@ class AgentRunner:
         def ended(exit: Exit) -> None:
             self._looks.ended(key)
             if not exit.survives:
-                self.ledger.end(entry)  # of one that survives, the entry stays: the next manager tries again
+                # A surviving process keeps its entry, so that the next manager tries to kill it again.
+                self.ledger.end(entry)
             process = self._running.pop(key, None)
             exited = _exited(key, plan, exit, wall, hidden, logged(exit) if logged is not None else "")
             if service and operation == "stop" and exited.rc == OCF_OK and not (exit.timed_out or exit.killed):
@@ -327,7 +349,8 @@ class AgentRunner:
         try:
             brings = bool(service) and operation in BRINGING
             group = self.services.begun(service, definition) if brings else ""
-            may_stay = plan.may_stay and entry is not None  # without an entry, only a new process can be found again
+            # Without a ledger entry, only a new process can be found again.
+            may_stay = plan.may_stay and entry is not None
             resident = (
                 self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if may_stay else None
             )
@@ -370,8 +393,11 @@ class AgentRunner:
         )
 
     def _judged(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
-        """Deliver the result of a service's monitor. Of a bad answer soon after an event the core must know whether the whole machine
-        stops. `values`: of its parameters; None: systemd tells of its end."""
+        """Deliver the result of a service's monitor.
+
+        For a failure soon after a service event, the core must also know whether the whole machine is shutting down.
+        `values` are the service's parameter values, or None if systemd reports when the service stops.
+        """
         if exited.rc in _EXPECTED:
             self.services.answered(service, exited.execution_ms / 1000)
             is_polled = values is not None and not self.services.hears(service, values)
@@ -396,7 +422,7 @@ class AgentRunner:
         self._loop.call_soon(self._deliver, event)
 
     def _load_metadata(self, agent: str, tell: Told) -> None:
-        """Load an agent's metadata. `tell` is called with what was found, never from inside this call."""
+        """Load an agent's metadata. `callback` is called with the result, never from inside this call."""
         if agent in self._loading:
             self._loading[agent].append(tell)
             return
@@ -413,7 +439,7 @@ class AgentRunner:
                     self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=xml))
                 case "systemd":
                     reader = asyncio.ensure_future(self._unit_metadata(agent, name, tell))
-                    self._readers.add(reader)  # the loop alone would not keep it
+                    self._readers.add(reader)  # The event loop keeps only a weak reference.
                     reader.add_done_callback(self._readers.discard)
                 case other:
                     error = f"{other} is no class of agents; known are ocf, lsb, systemd, service, stonith"
@@ -430,6 +456,7 @@ class AgentRunner:
             tell(ev.MetadataLoaded(agent=agent, xml=xml))
 
     def _read_metadata(self, agent: str, plan: AgentCommand, tell: Told) -> None:
+        """Get the metadata by running the agent, unless it is cached and the agent's file is unchanged."""
         changed = os.stat(plan.argv[0]).st_mtime_ns
         kept = self._metadata.get(agent)
         if kept is not None and kept[0] == changed:
@@ -461,7 +488,7 @@ class AgentRunner:
             self._loading[agent] = [tell]
 
     def close(self) -> None:
-        """The daemon ends. Actions under way are left to the ledger."""
+        """Shut down with the daemon. Agent processes in flight stay in the ledger for the next manager."""
         for task in (*self._tasks.values(), *self._readers):
             task.cancel()
         self._looks.close()
@@ -471,7 +498,7 @@ class AgentRunner:
 
 
 def revealed(shown: Mapping[str, str], found: Mapping[str, str]) -> tuple[str, ...]:
-    """Values that the parameters only have since their secrets were filled in, the longest first."""
+    """Return the parameter values that appeared only when the secrets were filled in, longest first."""
     return tuple(
         sorted({value for name, value in found.items() if value and shown.get(name) != value}, key=len, reverse=True)
     )
@@ -500,7 +527,8 @@ def _exited(key: str, plan: AgentCommand, exit: Exit, wall: int, hidden: Sequenc
         reason=_without(hidden, reason),
         output=output
         if plan.stdin is not None
-        else _without(hidden, output),  # that of a fence agent is a list, which is read
+        # A fence agent's output is a list that gets parsed, so it is not masked.
+        else _without(hidden, output),
         errors=_without(hidden, errors),
         started_at=wall,
         execution_ms=exit.execution_ms,
@@ -508,7 +536,7 @@ def _exited(key: str, plan: AgentCommand, exit: Exit, wall: int, hidden: Sequenc
 
 
 def _own(error: SaidError) -> dict[str, Any]:
-    """The fields of an `AgentExited` for a reason that no agent has written."""
+    """Return the `AgentExited` fields for a reason that comes from quorate rather than from an agent."""
     return {"reason": str(error), "said": error.said if isinstance(error.said, Sentence) else None}
 
 
@@ -518,7 +546,9 @@ def _not_executed(key: str, error: SpawnError, wall: int) -> ev.AgentExited:
 
 
 def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
-    """Add what a stop has left behind to its result. The stop has failed if a process of the service survives, whatever the agent says."""
+    """Add the processes that a stop left behind to its result. If any survives, the stop has failed, whatever the agent
+    reported.
+    """
     exited = msgspec.structs.replace(
         exited, ended=format_processes(remains.killed), left=format_processes(remains.left)
     )
@@ -529,7 +559,9 @@ def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
 
 
 def _contradicted(exited: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:
-    """Turn a probe's "not running" into a failure if processes of the service live. The cluster then stops it before any start."""
+    """Turn a probe's "not running" into a failure if the service still has processes. The cluster then stops it before
+    any start.
+    """
     if not processes:
         return exited
     own = _own(SaidError(say("reasons.still-running", processes=processes)))

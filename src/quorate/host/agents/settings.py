@@ -1,4 +1,6 @@
-"""Where agents are and what they are given. One value, so that several nodes fit on one machine."""
+"""The settings for finding and running agents. They are one value rather than globals, so that several nodes can run on
+one machine.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,9 @@ FENCE_DIRECTORIES = ("/usr/sbin",)
 
 
 def shipped(part: str) -> Path:
-    """The project's own agents: where the package's data is when installed, in the checkout otherwise."""
+    """Return the directory of quorate's own agents of this kind: in the installed package data, or else in the source
+    checkout.
+    """
     directories = {"resource": "ocf/resource.d", "fence": "fence", "alert": "alerts"}
     for prefix in prefixes():
         if (installed := prefix / "share" / "quorate" / directories[part]).is_dir():
@@ -28,27 +32,29 @@ def shipped(part: str) -> Path:
 
 
 def command_directory() -> Path:
-    """Where agents find crm_attribute and the others. The Debian package has them in a directory without an interpreter, which would
-    stand before the system's."""
+    """Return the directory in which agents find crm_attribute and the other commands.
+
+    The Debian package keeps them in a directory without a Python interpreter, because one there would shadow the
+    system's in PATH.
+    """
     places = (prefix / name for prefix in prefixes() for name in ("sbin", "bin"))
     return next((place for place in places if (place / "crm_master").exists()), Path(sys.executable).parent)
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Where agents are found, and what they are run with. `run_directory`: of this node (the ledger lies there). `variables`: added to
-    every agent's environment."""
+    """Where agents are found, and the environment in which they run."""
 
-    run_directory: Path
+    run_directory: Path  # This node's run directory, which also holds the ledger of running actions.
     ocf_root: Path = Path(OCF_ROOT)
     resource_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: (shipped("resource"),))
     fence_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: fence_directories())
     init_directory: Path = Path(INIT_DIRECTORY)
     command_directory: Path = msgspec.field(default_factory=lambda: command_directory())
     working_directory: Path = Path("/")
-    variables: dict[str, str] = msgspec.field(default_factory=dict)
-    secrets: Path | None = None  # directory of the values that stand as lrm:// in the CIB
+    variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
+    secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
     bundle_key: KeyOf | None = None
-    system_bus: str | None = None  # address of the D-Bus on which systemd is asked; None: the usual one
+    system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.
     systemd_directory: Path = Path("/run/systemd/system")
 
     @property
@@ -56,7 +62,9 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         return self.run_directory / "agents.log"
 
     def folders(self) -> Folders:
-        """The folders in which agents are searched for. Of ocf, the distribution's come first."""
+        """Return the directories that are searched for agents. For OCF agents, the distribution's directory comes
+        first.
+        """
         return Folders(
             ocf=(str(self.ocf_root / "resource.d"), *map(str, self.resource_directories)),
             fence=tuple(map(str, self.fence_directories)),
@@ -65,6 +73,8 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fence_directories() -> tuple[Path, ...]:
-    """QUORATE_FENCE_PATH (colon separated), the project's own, then the distribution's."""
+    """Return the search path for fence agents: QUORATE_FENCE_PATH (colon-separated), then quorate's own, then the
+    distribution's.
+    """
     given = [Path(part) for part in os.environ.get(FENCE_PATH_VARIABLE, "").split(":") if part]
     return (*given, shipped("fence"), *(Path(part) for part in FENCE_DIRECTORIES))

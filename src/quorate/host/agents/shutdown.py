@@ -1,4 +1,7 @@
-"""Whether systemd is shutting this machine down. It ends some services before the cluster does, and these must not be started again."""
+"""Detects whether systemd is shutting this machine down.
+
+During a shutdown, systemd stops some services before the cluster does, and the cluster must not restart them.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,15 @@ from quorate.model.ids import SECOND
 from .process import Exit, RunningProcess, SpawnError
 from .systemd import has_systemd
 
-PATIENCE_S = 2.0  # then it is taken for a machine that runs on
-HOLDS_NS = 2 * SECOND  # so long an answer counts
+PATIENCE_S = 2.0  # Without an answer by then, the machine is assumed to keep running.
+HOLDS_NS = 2 * SECOND  # How long an answer stays valid.
 STOPPING = b"stopping"
 
 
 class Shutdown:
-    """Finds out whether the whole machine is shutting down. Call `ask` when something has ended; `told` calls its argument when there is an
-    answer: at once if nobody has asked lately."""
+    """Checks whether the whole machine is shutting down. Call `start_check` when a service has stopped, and
+    `when_known` for the result.
+    """
 
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
@@ -31,6 +35,7 @@ class Shutdown:
         self._waiting: list[Callable[[bool], None]] = []
 
     def ask(self) -> None:
+        """Run `systemctl is-system-running`, unless a check is in flight or has started recently."""
         now = clock.now()
         if self._is_asking or now - self._asked_at < HOLDS_NS or not has_systemd():
             return
@@ -48,6 +53,7 @@ class Shutdown:
         self._is_asking = True
 
     def told(self, then: Callable[[bool], None]) -> None:
+        """Call `callback` with the result: when the check in flight finishes, or at once if there is none."""
         if self._is_asking:
             self._waiting.append(then)
         else:

@@ -1,12 +1,16 @@
-"""systemd units as resources, over D-Bus: no systemctl process for each monitor.
+"""Manages systemd units as resources over D-Bus, so that a monitor needs no systemctl process.
 
-A unit that the cluster runs must not be restarted by systemd behind its back, and must be stopped before the cluster at
-shutdown: an override file says so while the resource is started, and is removed when it is stopped.
+systemd must not restart a cluster-managed unit on its own, and at shutdown the unit must stop before the cluster does.
+An override file configures this while the resource is started, and is removed when it is stopped.
 
-What counts is the unit's state once its job has ended, both from one answer: a state that is read before the job has begun is the
-former one. Where there is no answer, nothing is known, and it is asked again until the operation's timeout. systemd needs seconds to read
-its units anew on a busy machine: no start or stop waits for that unless the unit's own file has changed. So the override of a
-unit that has ended by itself stays for a moment after its stop: its next start would wait for systemd.
+An operation's result is the unit's state after its job has finished. State and job come from the same reply, because a
+state that is read before the job begins is the old one. Without a reply nothing is known, and the call is repeated
+until the operation times out.
+
+A daemon reload takes seconds on a busy machine, so no start or stop waits for one unless the unit's own file has
+changed. For the same reason, the override of a unit that exited by itself is kept briefly after its stop: otherwise its
+next start would have to wait for the reload.
+
 Source: org.freedesktop.systemd1(5); Pacemaker's behaviour as described in Pacemaker Administration.
 """
 
@@ -26,13 +30,14 @@ from .settings import AgentSettings
 from .systemd_bus import MANAGER, MANAGER_PATH, PROPERTIES, SERVICE_UNIT, UNIT, SystemdBus, SystemdError, Unanswered
 
 POLL_S_FIRST, POLL_S_MOST = 0.02, 2.0
-AGAIN_S_MOST = 1.0  # the longest pause before a question without an answer is put again
-ANSWER_S = 5.0  # so long the first answer is waited for; then twice as long each time
-RELOAD_S = 60.0  # systemd reads all units anew, and answers nothing meanwhile
-RESTART_S = 10.0  # within it, a start follows the stop of a unit that has failed
+AGAIN_S_MOST = 1.0  # The longest pause before an unanswered call is repeated.
+ANSWER_S = 5.0  # The timeout of a call's first attempt. It doubles with each retry.
+RELOAD_S = 60.0  # The timeout of a daemon reload, during which systemd answers nothing.
+RESTART_S = 10.0  # A failed unit's start is expected within this time after its stop.
 METADATA_S = 30.0
-GROUP_S = 1.0  # nothing is decided by it
-CLUSTER_UNITS = ("quorate.service", "quorate-remote.service")  # of a member, of a remote node
+GROUP_S = 1.0  # The timeout for reading a unit's cgroup. No decision depends on it.
+# On a cluster member and on a remote node, respectively.
+CLUSTER_UNITS = ("quorate.service", "quorate-remote.service")
 OVERRIDE_NAME = "50-quorate.conf"
 OVERRIDE = """\
 # While the cluster runs this unit: only the cluster stops and restarts it. At shutdown, systemd waits for the cluster.
@@ -44,32 +49,34 @@ OVERRIDE_OF_SERVICE = """
 [Service]
 Restart=no
 """
-_STOPPED, _MOVING = ("inactive", "failed", "maintenance"), ("activating", "deactivating")  # in all others it runs
-_UNLOADED = (".UnknownObject", ".UnknownInterface")  # systemd has forgotten the unit since it was loaded
+# In every other state the unit is running.
+_STOPPED, _MOVING = ("inactive", "failed", "maintenance"), ("activating", "deactivating")
+# Errors that mean that systemd has unloaded the unit since `LoadUnit`.
+_UNLOADED = (".UnknownObject", ".UnknownInterface")
 
 Done = tuple[int, str, bool]  # OCF code, reason, whether the unit is missing
 
 
 def has_systemd() -> bool:
-    """Whether this machine was booted with it."""
+    """Return whether this machine was booted with systemd."""
     return Path("/run/systemd/system").is_dir()
 
 
 def unit_exists(agent: str) -> bool:
-    """Whether there is a unit file."""
+    """Return whether the unit has a unit file."""
     return any(Path(directory, each).exists() for directory in UNIT_DIRECTORIES for each in unit_file_names(agent))
 
 
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of a systemd unit, all from one answer. `seen`: how many ended jobs were known when it was asked for."""
+    """The state of a systemd unit, taken from a single reply."""
 
     load: str
     active: str
     sub: str
-    job: int
+    job: int  # The ID of the unit's queued or running job, or 0.
     is_outdated: bool  # its file has changed since systemd read it
     description: str
-    seen: int
+    seen: int  # The number of finished jobs that were known when the state was requested.
 
     @property
     def is_stopped(self) -> bool:
@@ -77,29 +84,33 @@ class UnitState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_absent(self) -> bool:
-        """Whether there is no unit file, and nothing runs: a unit goes on when its file is removed or renamed."""
+        """Whether the unit has no file and is not running. A unit keeps running when its file is removed or renamed."""
         return self.load == "not-found" and self.is_stopped
 
     @property
     def is_settled(self) -> bool:
+        """Whether the unit has no job and is not changing state."""
         return self.active not in _MOVING and not self.job
 
 
 class Systemd:
+    """The state that all unit operations share: the D-Bus connection, daemon reloads and override files."""
+
     def __init__(self, settings: AgentSettings) -> None:
         self.settings = settings
         self.bus = SystemdBus(settings.system_bus)
-        self._written, self._read = 0, 0  # changes of unit files, and those that systemd has read
+        # Counts of unit file changes: all of them, and those that systemd has read.
+        self._written, self._read = 0, 0
         self._reading = asyncio.Lock()
         self._later: set[asyncio.Task[None]] = set()
-        self.unwritten: set[Path] = set()  # overrides of started units for which there was no room
-        self._lingering: dict[Path, asyncio.TimerHandle] = {}  # overrides that are to be removed
+        self.unwritten: set[Path] = set()  # Override files of started units that could not be written.
+        self._lingering: dict[Path, asyncio.TimerHandle] = {}  # Override files whose removal is scheduled.
 
     def operation(self, agent: str, operation: str) -> UnitOperation:
         return UnitOperation(self, agent, operation)
 
     async def metadata(self, agent: str) -> bytes:
-        """The metadata of a unit as an agent. Raises SystemdError."""
+        """Return agent metadata for a unit. Raises SystemdError."""
         operation = self.operation(agent, "meta-data")
         try:
             async with asyncio.timeout(METADATA_S):
@@ -112,8 +123,11 @@ class Systemd:
         return service_metadata(agent, f"systemd unit file for {agent}", state.description, actions)
 
     async def read_units(self, asker: UnitOperation) -> None:
-        """Have systemd read the unit files that were written before this call: once for all who ask at the same time. Where it does not (it
-        refuses when /run is nearly full), units start and stop as they were read before: no reason to fail."""
+        """Make systemd read the unit files that were written before this call. Concurrent callers share one reload.
+
+        A failed reload is not an error (systemd refuses when /run is nearly full). Units then start and stop with their
+        old definitions.
+        """
         self._written += 1
         mine = self._written
         async with self._reading:
@@ -129,13 +143,17 @@ class Systemd:
                 self._read = covered
 
     def read_units_later(self, asker: UnitOperation) -> None:
-        """Have systemd read its units without waiting for it, for a change that takes effect on what runs as well."""
+        """Start a daemon reload without waiting for it, for a change that also applies to a unit that is already
+        running.
+        """
         task = asyncio.ensure_future(self.read_units(asker))
-        self._later.add(task)  # the loop alone would not keep it
+        self._later.add(task)  # The event loop keeps only a weak reference.
         task.add_done_callback(self._later.discard)
 
     async def has_read_units(self) -> None:
-        """Wait until systemd has done what this manager asked of it: it answers nothing before, and no monitor fails for that."""
+        """Wait for this manager's daemon reload to finish. systemd answers nothing until then, and that must not fail a
+        monitor.
+        """
         async with self._reading:
             pass
 
@@ -151,6 +169,7 @@ class Systemd:
         )
 
     def keep_override(self, override: Path) -> None:
+        """Cancel the scheduled removal of an override file."""
         if (removal := self._lingering.pop(override, None)) is not None:
             removal.cancel()
 
@@ -164,30 +183,29 @@ class Systemd:
 
 
 def _removed(override: Path) -> bool:
-    """Remove an override file. False: there was none."""
+    """Remove an override file. Return False if there was none."""
     try:
         override.unlink()
         override.parent.rmdir()
     except FileNotFoundError:
         return False
     except OSError:
-        pass  # others have files there
+        pass  # The directory has other files.
     return True
 
 
 class UnitOperation:
-    """One operation on one unit. It takes as long as systemd does; the caller has the timeout. `trouble`: what it waits for, when it
-    has to wait."""
+    """One operation on one unit. It takes as long as systemd does, so the caller must enforce the timeout."""
 
     def __init__(self, systemd: Systemd, agent: str, operation: str) -> None:
         self.agent, self.unit = agent, unit_name(agent)
-        self.trouble = ""
-        self.path = ""  # of the unit on the bus, once it was looked at
+        self.trouble = ""  # What the operation is waiting for, to be reported at a timeout.
+        self.path = ""  # The unit's D-Bus object path, set by `query_state`.
         self._systemd, self._operation = systemd, operation
         self._override = systemd.settings.systemd_directory / f"{self.unit}.d" / OVERRIDE_NAME
 
     async def run(self) -> Done:
-        """Carry the operation out. Raises SystemdError where systemd refuses."""
+        """Execute the operation. Raises SystemdError if systemd refuses."""
         try:
             match self._operation:
                 case "monitor" | "status":
@@ -207,7 +225,9 @@ class UnitOperation:
             return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
     async def _monitor(self, settled: bool = False) -> Done:
-        """A unit that runs does so, whatever job waits for it; of one that does not, the job has to end first."""
+        """Report whether the unit runs. A running unit counts even with a queued job (unless `settled`); otherwise wait
+        for the job to finish.
+        """
         state = await self.look()
         while not state.is_settled and (settled or state.is_stopped or state.active in _MOVING):
             state = await self._next(state)
@@ -226,9 +246,10 @@ class UnitOperation:
                 return self._missing()
         is_new = self._write_override()
         try:
-            await self.manager("ResetFailedUnit", self.unit)  # else systemd refuses a start that follows many others
+            # Otherwise systemd's start rate limit may refuse the start.
+            await self.manager("ResetFailedUnit", self.unit)
         except SystemdError as error:
-            self.trouble = str(error)  # it was never started, or this systemd does not know it
+            self.trouble = str(error)  # The unit was never started, or this systemd does not know it.
         job = str(await self.manager("StartUnit", self.unit, "replace"))
         state = await self._settled()
         if is_new:
@@ -238,10 +259,10 @@ class UnitOperation:
         return OCF_ERROR, self._why_not_started(state, self._systemd.bus.job_result(job)), False
 
     def _write_override(self) -> bool:
-        """Write the unit's override file. False: it is there already, or cannot be written."""
+        """Write the unit's override file. Return False if it already exists or cannot be written."""
         text = OVERRIDE + (
             OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE) else ""
-        )  # of a timer systemd would complain
+        )  # systemd would complain about a [Service] section in a timer.
         data = text.format(agent=self.agent).encode()
         with contextlib.suppress(OSError):
             if self._override.read_bytes() == data:
@@ -262,8 +283,10 @@ class UnitOperation:
         return OCF_OK, "", False
 
     async def _until_stopped(self) -> bool:
-        """Stop the unit, and wait until it has stopped. Something else may start it again, or replace the job: then once more. False: it
-        had ended before."""
+        """Stop the unit and wait until it has stopped. Return False if it was stopped already.
+
+        Try again if something else restarts the unit or replaces the job.
+        """
         pause, has_run = POLL_S_FIRST, False
         while True:
             try:
@@ -274,10 +297,12 @@ class UnitOperation:
                 has_run = True
                 await self.manager("StopUnit", self.unit, "replace")
                 if await self._is_cluster_stopping():
-                    await self.manager("StopUnit", self.unit, "ignore-dependencies")  # the same job, which begins now
+                    # This makes the same job begin now.
+                    await self.manager("StopUnit", self.unit, "ignore-dependencies")
                 state = await self._settled()
             except SystemdError as error:
-                if error.name.endswith(".NoSuchUnit"):  # systemd says it only of what does not run either
+                # systemd reports this only for a unit that is not running.
+                if error.name.endswith(".NoSuchUnit"):
                     return True
                 raise
             if state.is_stopped:
@@ -287,14 +312,17 @@ class UnitOperation:
             pause = min(pause * 2, POLL_S_MOST)
 
     async def _is_cluster_stopping(self) -> bool:
-        """Whether systemd is stopping the cluster's own unit. By `OVERRIDE` systemd stops the unit after the cluster then, which ends only
-        when the unit has stopped."""
+        """Return whether systemd is stopping the cluster's own unit.
+
+        In that case `OVERRIDE` makes systemd delay this unit's stop until the cluster has exited, while the cluster
+        waits for this unit.
+        """
         for unit in CLUSTER_UNITS:
             try:
                 path = await self.manager("LoadUnit", unit)
                 state = await self._ask(path, PROPERTIES, "Get", (UNIT, "ActiveState"), ANSWER_S)
             except SystemdError:
-                continue  # it runs without a unit
+                continue  # The cluster is not running as this unit.
             if state.value == "deactivating":
                 return True
         return False
@@ -318,7 +346,7 @@ class UnitOperation:
         )
 
     async def look(self) -> UnitState:
-        """Ask for the unit's state. Raises SystemdError, for one with the name NoSuchUnit too."""
+        """Return the unit's current state. Raises SystemdError, including for NoSuchUnit."""
         while True:
             seen = self._systemd.bus.ended_jobs
             self.path = path = str(await self.manager("LoadUnit", self.unit))
@@ -342,7 +370,9 @@ class UnitOperation:
             )
 
     async def group(self) -> str:
-        """The control group in which a service runs, "" for other units and where systemd does not say at once. Once it was looked at."""
+        """Return the service's cgroup, or "" for other unit types or if systemd does not answer promptly. Call
+        `query_state` first.
+        """
         if not self.unit.endswith(SERVICE):
             return ""
         try:
@@ -359,7 +389,7 @@ class UnitOperation:
         return state
 
     async def _next(self, former: UnitState) -> UnitState:
-        """The state after some time; sooner when a job has ended."""
+        """Return the unit's state after a pause, or sooner if a job finishes."""
         self.trouble = f"{self.unit} is {former.active} ({former.sub})" + (
             ", a job of it has not ended" if former.job else ""
         )
@@ -370,10 +400,11 @@ class UnitOperation:
     _pause = POLL_S_FIRST
 
     async def manager(self, member: str, *arguments: str, patience: float = ANSWER_S) -> Any:
+        """Call a method of systemd's Manager interface with string arguments."""
         return await self._ask(MANAGER_PATH, MANAGER, member, arguments, patience)
 
     async def _ask(self, path: str, interface: str, member: str, arguments: tuple[str, ...], patience: float) -> Any:
-        """Ask systemd until there is an answer. Every question here may be put twice."""
+        """Repeat a D-Bus call until systemd answers. Every call that this class makes is safe to repeat."""
         pause = POLL_S_FIRST
         while True:
             try:

@@ -1,7 +1,10 @@
-"""One connection to systemd over D-Bus for all units: questions, answers, word of ended jobs, and of units that stop by themselves.
+"""A D-Bus connection to systemd that all unit resources share: method calls, job results, and signals of units that
+stop on their own.
 
-An answer is one of systemd's own: what it says, or that it refuses. Everything else is `Unanswered`, which says nothing of any unit:
-the bus is not there yet, it was started anew, systemd replaces itself (`daemon-reexec`, in each upgrade of it). The caller asks again.
+Only a reply from systemd itself, a result or a refusal, counts as an answer. Every other failure raises `Unanswered`,
+which says nothing about any unit: the bus is not up yet, the bus was restarted, or systemd is re-executing itself
+(`daemon-reexec`, on each systemd upgrade). The caller should retry.
+
 Source: org.freedesktop.systemd1(5); D-Bus Specification, "Message Bus Messages".
 """
 
@@ -20,7 +23,9 @@ UNIT = "org.freedesktop.systemd1.Unit"
 SERVICE_UNIT = "org.freedesktop.systemd1.Service"
 PROPERTIES = "org.freedesktop.DBus.Properties"
 JOB_RESULTS_MAX = 256
-OWN_NAME = "quorate.Node"  # under which other users of the machine cannot send anything here (share/dbus-1/system.d/quorate.conf)
+# Our name on the bus. The policy in share/dbus-1/system.d/quorate.conf keeps other local users from sending anything to
+# it.
+OWN_NAME = "quorate.Node"
 _DBUS_ERROR = "org.freedesktop.DBus.Error."
 _NOBODY = frozenset(
     _DBUS_ERROR + name
@@ -35,12 +40,12 @@ _NOBODY = frozenset(
         "LimitsExceeded",
     )
 )
-_ENDS = frozenset({"deactivating", "inactive", "failed"})  # states of a unit
-_SPAWN = _DBUS_ERROR + "Spawn."  # the bus tries to start a systemd that is just away
+_ENDS = frozenset({"deactivating", "inactive", "failed"})  # values of a unit's ActiveState
+_SPAWN = _DBUS_ERROR + "Spawn."  # the bus tried to activate systemd, which is briefly unavailable
 
 
 class SystemdError(Exception):
-    """systemd has refused. `name`: the error's name on the bus."""
+    """systemd refused a call. `name` is the D-Bus error name."""
 
     def __init__(self, message: str, name: str = "") -> None:
         super().__init__(message)
@@ -48,12 +53,14 @@ class SystemdError(Exception):
 
 
 class Unanswered(SystemdError):
-    """Nobody has answered on the bus: ask again."""
+    """No reply came from systemd. The caller should retry."""
 
 
 class SystemdBus:
-    """The connection to systemd over D-Bus. `address` None: the system's bus. `ended_jobs` grows with each job of which systemd says that
-    it has ended."""
+    """The D-Bus connection to systemd.
+
+    If `address` is None, the system bus is used. `ended_jobs` counts the jobs that systemd has reported as finished.
+    """
 
     def __init__(self, address: str | None) -> None:
         self.ended_jobs = 0
@@ -63,7 +70,7 @@ class SystemdBus:
         self._ending: asyncio.Future[None] | None = None
         self._results: OrderedDict[str, str] = OrderedDict()
         self._waiting: set[asyncio.Future[None]] = set()
-        self._watched: dict[str, Callable[[str], None]] = {}  # by path of a unit
+        self._watched: dict[str, Callable[[str], None]] = {}  # callbacks, by the unit's object path
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
         """Call a method of systemd. Raises SystemdError and Unanswered."""
@@ -88,22 +95,27 @@ class SystemdBus:
         return reply.body[0] if reply.body else None
 
     def job_result(self, job: str) -> str:
-        """How a job has ended (done, failed, dependency, canceled, timeout, ...), "" when it is not known."""
+        """Return the result of a finished job (done, failed, dependency, canceled, timeout, ...), or "" if it is not
+        known.
+        """
         return self._results.get(job, "")
 
     def watch(self, unit: str, ends: Callable[[str], None]) -> None:
-        """Have `ends` called whenever the unit of this path ends, until it is forgotten. Its argument is the unit's new state."""
+        """Call `on_stop` with the unit's new state whenever the unit stops, until `forget` is called. `unit` is its
+        object path.
+        """
         is_new = unit not in self._watched
         self._watched[unit] = ends
         if is_new:
             self._want(self._bus, "AddMatch", unit)
 
     def forget(self, unit: str) -> None:
+        """Stop watching the unit with this object path."""
         if self._watched.pop(unit, None) is not None:
             self._want(self._bus, "RemoveMatch", unit)
 
     async def news(self, since: int, seconds: float) -> None:
-        """Wait until another job has ended than the `since` that are known, but no longer than so many seconds."""
+        """Wait until `ended_jobs` differs from `since`, for at most `seconds`."""
         if self.ended_jobs != since:
             return
         waiter = asyncio.get_running_loop().create_future()
@@ -119,7 +131,9 @@ class SystemdBus:
             self._bus = None
 
     async def _connected(self) -> Any:
-        """The connection to the bus. It is made at the first need: the library costs time and memory that most nodes never need."""
+        """Return the connection to the bus. Connect only on first use: the library costs time and memory, and most
+        nodes never need it.
+        """
         async with self._connecting:
             if self._bus is None or not self._bus.connected:
                 self._bus = None
@@ -136,17 +150,20 @@ class SystemdBus:
                 bus = await MessageBus(bus_address=self._address).connect()
             else:
                 bus = await MessageBus(bus_type=BusType.SYSTEM).connect()
-        except Exception as error:  # the library raises many kinds; all mean that there is no bus to talk to
+        except Exception as error:  # the library raises many types; all mean that the bus is unreachable
             raise Unanswered(f"cannot reach systemd over D-Bus: {error}") from error
         self._ending = asyncio.ensure_future(bus.wait_for_disconnect())
-        self._ending.add_done_callback(_noted)  # the bus may be restarted: the next call connects anew
+        self._ending.add_done_callback(_noted)  # the bus may be restarted: the next call reconnects
         bus.add_message_handler(self._heard)
         self._introduce(bus)
         return bus
 
     def _introduce(self, bus: Any) -> None:
-        """Take a name on the bus, and subscribe to systemd's signals. No answer is waited for: without signals the ends of jobs are seen a
-        little later, and the name is for the bus alone."""
+        """Request our bus name and subscribe to systemd's signals.
+
+        The replies are not awaited: without signals, finished jobs are only noticed a little later, and the name
+        matters only to the bus.
+        """
         from dbus_fast import Message, MessageFlag
 
         rule = f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved'"
@@ -173,10 +190,11 @@ class SystemdBus:
             self._want(bus, "AddMatch", unit)
 
     def _want(self, bus: Any, how: str, unit: str) -> None:
+        """Add or remove the match rule for a unit's state changes. `method` is "AddMatch" or "RemoveMatch"."""
         from dbus_fast import Message, MessageFlag
 
         if bus is None or not bus.connected:
-            return  # the next connection is told of all that are watched
+            return  # the next connection adds the rules for all watched units
         rule = f"type='signal',sender='{SERVICE}',interface='{PROPERTIES}',member='PropertiesChanged',path='{unit}',arg0='{UNIT}'"
         message = Message(
             destination="org.freedesktop.DBus",
@@ -208,6 +226,6 @@ class SystemdBus:
 
 
 def _noted(ending: asyncio.Future[None]) -> None:
-    """The end has been seen: how it came matters to nobody."""
+    """Retrieve and discard the future's exception, so that asyncio does not log it."""
     if not ending.cancelled():
         ending.exception()

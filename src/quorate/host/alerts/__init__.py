@@ -1,1 +1,3 @@
-"""Alerts on the machine: their journal, the running of agents, answers to questions."""
+"""The host side of alerts: the alert journal, running alert agents, and receiving operators' answers to alerts that ask
+for a decision.
+"""

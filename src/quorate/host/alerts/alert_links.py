@@ -1,8 +1,10 @@
-"""The links that alerts carry: to the incident in the console, and for answers.
+"""Builds the links in alerts: a link to the incident in the web console, and links with which an operator answers an
+alert.
 
-The link to an incident is for whoever is on duty, without a session, to read only. The courier keeps the key and the console's address in a
-file (`peer_requests/console`). Without a console that others can reach there is no such link. Which incident it is, the console finds when
-the link is opened: the alert is sent before all has happened.
+The incident link gives the on-call operator read-only access without a session. The peer RPC service stores the signing
+key and the console's URL in a file, the console registry (`Book`, see `peer_requests/console`). If no console is
+reachable from other machines, there is no incident link. The console finds the incident only when the link is opened,
+because the alert is sent while the incident is still in progress.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ INCIDENT_KINDS = ("node", "fencing", "fencing-owed", "takeover", "resource")
 
 
 def book_at(path: Path) -> Book:
-    """An empty one where there is no console."""
+    """Load the console registry from `path`. Return an empty one if there is no console."""
     try:
         return decode_json(path.read_bytes(), Book)
     except (OSError, msgspec.MsgspecError):
@@ -35,7 +37,7 @@ def book_at(path: Path) -> Book:
 
 
 def incident_link(book: Book, event: AlertEvent, wall: int) -> str:
-    """The link to an incident in the console; "" for an event that is no incident."""
+    """Return the link to the event's incident in the console, or "" if the event is not an incident."""
     values = event.values
     is_fine = event.kind == "resource" and values.get("rc") == values.get("target_rc")
     if not (book.url and book.key and values.get("node")) or event.kind not in INCIDENT_KINDS or is_fine:
@@ -44,12 +46,12 @@ def incident_link(book: Book, event: AlertEvent, wall: int) -> str:
     return f"{book.url}{DUTY_PATH}?t={quote(sign(duty, book.key, DUTY))}"
 
 
-# The node's part in answers: makes the links that an alert carries, and checks what comes back.
-# The key is derived from the cluster's key file (with Corosync: from its authkey), read anew each time, so that a change of the key needs
-# no restart: the newest signs, all that the file still holds are believed.
+# Answer links: the node signs the tokens that an alert carries, and verifies those that come back. The signing key is
+# derived from the cluster's key file (with Corosync: from its authkey). The file is read on every use, so key rotation
+# needs no restart. The newest key signs, and every key still in the file is accepted.
 
 
-ANSWER_SECONDS = 3600  # how long an answer is good where nothing happens by itself
+ANSWER_SECONDS = 3600  # how long an answer token is valid if no automatic action is scheduled
 ADDRESSEE_CHARACTERS_MAX = 100
 _MARK_CHARACTERS = 32
 COROSYNC_KEY = Path("/etc/corosync/authkey")
@@ -57,13 +59,19 @@ PATH = "/answer"
 
 
 def mark(token: str, key: str) -> str:
-    """The mark by which the console knows a link of the cluster's from a stranger's, before the manager has looked at the token."""
+    """Return a short signature of `token`. It lets the console tell the cluster's links from forged ones before the
+    manager checks the token.
+    """
     return signature(token, key, "answer")[:_MARK_CHARACTERS]
 
 
 class Links:
-    """Makes and reads the tokens and links with which people answer alerts. `base`: the address under which the receiver is reached. Else
-    the console takes answers, and `book` knows its address. Without both there are no links, and tokens are for `quorate answer` only."""
+    """Creates and verifies the tokens and links with which operators answer alerts.
+
+    `base` is the URL of the answer receiver (see `receiver`). If it is empty, the console receives the answers, and its
+    URL is in the registry file at `registry_path`. With neither, there are no links, and tokens can only be used with
+    `quorate answer`.
+    """
 
     def __init__(self, cluster: str, key_file: Path, base: str = "", book: Path | None = None) -> None:
         self._cluster = cluster
@@ -72,7 +80,7 @@ class Links:
         self._book = book
 
     def token(self, question: alerts.TakeoverQuestion, word: str, addressee: str, until: int) -> str:
-        """A signed token for one answer to a question. Empty where there is no key that can be used."""
+        """Return a signed token for one possible answer to a question, or "" if there is no usable key."""
         found = self._keys()
         if not found:
             return ""
@@ -87,17 +95,18 @@ class Links:
         return f"{book.url}{PATH}?t={quote(token)}&s={mark(token, book.key)}" if book.url else ""
 
     def incident(self, event: alerts.AlertEvent) -> str:
-        """The link to an event's incident in the console; "" where there is none."""
+        """Return the link to the event's incident in the console, or "" if there is none."""
         return incident_link(book_at(self._book), event, int(time.time())) if self._book else ""
 
     def read(self, token: str) -> answers.SignedAnswer:
-        """Check a token, and return the answer in it. Raises answers.AnswerError."""
+        """Verify a token and return the answer that it contains. Raises answers.AnswerError."""
         found = self._keys()
         if not found:
             raise answers.AnswerError("forged", say("answers.no-key"))
         return answers.read(token, found, self._cluster, int(time.time()))
 
     def _keys(self) -> list[bytes]:
+        """Return the signing keys, newest first, or an empty list if no key file can be read."""
         try:
             return [answers.derived(key.secret) for key in keys.load_keys(self._key_file)]
         except authkey.AuthKeyError:

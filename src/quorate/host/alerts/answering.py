@@ -1,8 +1,11 @@
-"""An answer to an alert that comes by HTTP, to the receiver or to the console: its token is read, and the manager judges it.
+"""Handles an operator's answer to an alert that arrives over HTTP: extracts the token and passes it to the manager,
+which validates it.
 
-`respond` decides for both what a request does and what it is told; they only show that on a page of their own. Looking at a link (GET) does
-nothing, since mail filters and previews do it; the page has a button, whose POST is the act. Programs POST at once and get JSON if they ask
-for it.
+Both the answer receiver and the web console call `respond`, which decides what a request does and what the response
+says. Each of them only renders the response on its own page.
+
+Opening a link (GET) changes nothing, because mail filters and link previews open links too. The page has a button, and
+its POST submits the answer. Programs POST directly, and get JSON if they ask for it.
 """
 
 from __future__ import annotations
@@ -22,15 +25,17 @@ from quorate.model.sentences import Said, say
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
-SOCKET = "answers.sock"  # in the run directory, of the courier: for the receiver, which may not ask the manager itself
+# The peer RPC service's socket in the run directory. The answer receiver uses it, because it may not connect to the
+# manager itself.
+SOCKET = "answers.sock"
 QUESTION_BYTES_MAX = 4 * 1024
 QUERY_FIELDS_MAX = 20
 MANAGER_SECONDS = 20
 NOTHING_YET = say("entry.nothing-yet")
-ASKING_MAX = 16  # at once, of whom four are heard and the others wait
+ASKING_MAX = 16  # concurrent requests to the manager; four are served and the others wait
 _MANAGER = ThreadPoolExecutor(
     max_workers=4, thread_name_prefix="answers"
-)  # what strangers ask holds up no other work of the process
+)  # a separate pool, so that anonymous clients cannot delay other work of the process
 TAKEN = say("entry.taken")
 _STATUS = {
     "malformed": 400,
@@ -38,13 +43,13 @@ _STATUS = {
     "foreign": 403,
     "late": 410,
     "used": 409,
-}  # by what the manager says of a token
-_SEND = "Send this answer"  # where nobody knows what it says
+}  # HTTP status, by the manager's error code for a token
+_SEND = "Send this answer"  # the button's label when the content of the token is unknown
 _BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 
 
 class Refused(Exception):
-    """A request that is not understood: status and one sentence."""
+    """A request is rejected. The exception has the HTTP `status` and a one-sentence localized message in `said`."""
 
     def __init__(self, status: int, said: Said) -> None:
         super().__init__(in_words(said))
@@ -52,22 +57,22 @@ class Refused(Exception):
 
 
 class Unheard(Refused):
-    """An answer that is understood, but no manager has judged it."""
+    """The answer is well-formed, but no manager was available to validate it."""
 
     def __init__(self, said: Said) -> None:
         super().__init__(503, said)
 
 
 class Response(msgspec.Struct, frozen=True):
-    """What a request is told. `button`: the words on one that sends `token`; "" for a page without one."""
+    """The response to a request, before it is rendered as a page or as JSON."""
 
     status: int
-    said: Said
+    said: Said  # the localized message
     token: str = ""
-    button: str = ""
+    button: str = ""  # the label of the button that submits `token`; "" for a page without a button
 
     def for_programs(self, message: str) -> dict[str, object]:
-        """The JSON object. `message`: `said` in the language of who asks."""
+        """Return the response as a JSON object. `message` is `said` in the client's language."""
         return {"status": self.status, "message": message}
 
 
@@ -80,7 +85,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def token(self) -> str:
-        """The answer's token, from the body (form or JSON) or from the address. Raises Refused."""
+        """The answer token, from the body (form or JSON) or from the query string. Raises Refused."""
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
         if self.body and kind == "application/json":
             try:
@@ -101,7 +106,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fields(text: str) -> dict[str, list[str]]:
-    """The fields of a form or an address. Raises Refused."""
+    """Parse the fields of a form or a query string. Raises Refused."""
     try:
         return parse_qs(text, max_num_fields=QUERY_FIELDS_MAX)
     except ValueError:
@@ -109,7 +114,11 @@ def fields(text: str) -> dict[str, list[str]]:
 
 
 async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
-    """The response to a GET, HEAD or POST. `manager`: its socket, `client`: who passes the answer on. Raises Refused or Unheard."""
+    """Return the response to a GET, HEAD or POST request.
+
+    `manager` is the path of the manager's socket. `client` names the process that forwards the answer. Raises Refused
+    or ManagerUnavailable.
+    """
     token = request.token
     if request.method != "POST":
         return await _look(manager, token, client)
@@ -118,10 +127,10 @@ async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
 
 
 async def _look(manager: Path, token: str, client: str) -> Response:
-    """The page of a link. Nothing is done, and only what the cluster has signed is shown."""
+    """Return the page that a link opens. It changes nothing, and shows only data that the cluster has signed."""
     try:
         reply = await _asked(manager, protocol.AnswerQuery(serial=1, token=token, client=client))
-    except Unheard:  # the button may reach a manager that is back by then
+    except Unheard:  # the manager may be back by the time the button is pressed
         return Response(200, NOTHING_YET, token, _SEND)
     if reply.rc:
         return Response(_status_of(reply), reply.message)
@@ -138,11 +147,13 @@ def _status_of(reply: protocol.Reply) -> int:
 
 
 class _Asking:
+    """The number of requests to the manager that are in flight in this process."""
+
     count = 0
 
 
 async def _asked(manager: Path, question: protocol.Request) -> protocol.Reply:
-    """Ask the manager, and return its reply. Raises Unheard."""
+    """Send a request to the manager and return its reply. Raises ManagerUnavailable."""
     if _Asking.count >= ASKING_MAX:
         raise Unheard(say("entry.many-answers"))
     _Asking.count += 1

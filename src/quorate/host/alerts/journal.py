@@ -1,13 +1,16 @@
-"""What must not be forgotten of alerts, in two files: one in the run directory, written at once, and one in the state
-directory, written and flushed by a thread.
+"""Persists the alert records in two journal files, one in the run directory and one in the state directory.
 
-The first outlives the manager that is killed the moment after it has learned of something; it needs no flush and does not
-make the loop wait for a disk. The second outlives the machine. Both get the same records, numbered; a new manager reads the
-file that reaches further. A record is its length, a CRC, its number and its bytes; what is cut off or damaged at the end is
-left out, and told.
+The file in the run directory is written synchronously. It survives a manager that is killed right after it learned of
+an event. It needs no flush, so the event loop does not wait for a disk. The file in the state directory is written and
+flushed by a thread, and survives a reboot. Both get the same numbered records, and a new manager uses the file with the
+higher last number.
 
-A directory that refuses (full, read-only) is told once; what it lacks waits in memory and is written before the next record.
-The core bounds both files: it writes all anew as one record long before they grow large.
+A record consists of its length, a CRC, its sequence number and its payload. A truncated or damaged tail is skipped and
+reported.
+
+If a directory cannot be written (full, read-only), the error is reported once. The unwritten records stay in memory and
+are written before the next record. The core bounds the size of both files: it compacts everything into one record long
+before they grow large.
 """
 
 from __future__ import annotations
@@ -35,25 +38,30 @@ _NUMBER = struct.Struct(">Q")
 
 
 class AlertJournal:
-    """The records of alerts, kept in a file of the run directory and one of the state directory. `tell` (severity, code, fields) is called
-    from the thread too."""
+    """The alert records, stored in one file in the run directory and one in the state directory.
+
+    `report(severity, code, fields)` logs a problem. It is also called from the writer thread.
+    """
 
     def __init__(self, run: Path, state: Path, tell: Tell, guard: Guard | None = None) -> None:
         self.guard = guard or Guard("alerts")
         self._near = _File(run / NAME, tell, durable=False)
         self._far = _File(state / NAME, tell, durable=True)
-        self._number = 0  # of the last record
+        self._number = 0  # sequence number of the last record
         self._thread: threading.Thread | None = None
         self._wake = threading.Event()
         self._ends = False
 
     def load(self) -> tuple[alerts.Record, ...]:
-        """Read all records, in order. What cannot be read is told and left out."""
+        """Read all records, in order. Unreadable records are reported and skipped."""
         self._number, records = max(self._near.read(), self._far.read(), key=lambda found: found[0])
         return tuple(records)
 
     def keep(self, record: alerts.Record, replaces: bool) -> None:
-        """Store a record. It is in the run directory when this returns, and in the state directory soon."""
+        """Store a record. It is in the run directory on return, and in the state directory soon after.
+
+        If `replaces` is true, the record supersedes all earlier ones.
+        """
         if isinstance(record, alerts.Queued) and not record.event.wall_us:
             record = msgspec.structs.replace(record, event=stamped(record.event))
         self._number += 1
@@ -68,7 +76,7 @@ class AlertJournal:
         self._wake.set()
 
     def close(self) -> None:
-        """End the thread that writes. Returns when all is written."""
+        """Stop the writer thread. Return when everything has been written."""
         if self._thread is not None:
             self._ends = True
             self._wake.set()
@@ -77,6 +85,9 @@ class AlertJournal:
 
     @guarded(None)
     def _work(self) -> None:
+        """Run the writer thread: write the pending records to the state directory at each wake-up, until `close` is
+        called.
+        """
         ends = False
         while not ends:
             self._wake.wait()
@@ -86,7 +97,9 @@ class AlertJournal:
 
 
 class _File:
-    """One of the two, and the records that it has not taken yet; one that replaces all makes those before it needless."""
+    """One of the two journal files, with the records not yet written to it. A record that replaces all others discards
+    the pending ones.
+    """
 
     def __init__(self, path: Path, tell: Tell, *, durable: bool) -> None:
         self._path = path
@@ -94,11 +107,11 @@ class _File:
         self._durable = durable
         self._lock = threading.Lock()
         self._waiting: list[bytes] = []
-        self._replaces = False  # the first that waits
+        self._replaces = False  # the first pending record replaces the content of the file
         self._is_told = False
 
     def read(self) -> tuple[int, list[alerts.Record]]:
-        """The records, and the number of the last one."""
+        """Return the number of the last record, and all records."""
         try:
             data = self._path.read_bytes()
         except FileNotFoundError:
@@ -133,7 +146,7 @@ class _File:
             self._waiting.append(data)
 
     def write(self) -> None:
-        """What waits; if that fails it goes on waiting."""
+        """Write the pending records. If that fails, they stay pending."""
         with self._lock:
             waiting, replaces = self._waiting, self._replaces
             self._waiting, self._replaces = [], False
@@ -158,7 +171,7 @@ class _File:
 
 
 def stamped(event: alerts.AlertEvent) -> alerts.AlertEvent:
-    """The event with the exact wall time of the moment at which it happened."""
+    """Return the event with `wall_us` set to the exact wall-clock time at which it happened."""
     if event.wall_us:
         return event
     age_ns = max(0, clock.now() - event.at)
@@ -166,7 +179,9 @@ def stamped(event: alerts.AlertEvent) -> alerts.AlertEvent:
 
 
 def _append(path: Path, data: bytes, *, durable: bool) -> None:
-    """Append data to a file: all of it, or nothing that would part what is there from what comes later."""
+    """Append all of `data` to a file. On failure, truncate the file again, so that no partial record precedes later
+    ones.
+    """
     handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_APPEND, 0o600)
     try:
         size = os.fstat(handle).st_size

@@ -1,8 +1,11 @@
-"""Gives up root's rights, and only then takes the variables that people have named.
+"""Launcher for alert agents: drops root privileges, and only then applies the user-defined environment variables.
 
-A program of its own: `python -I -S launch.py USER UID GID PROGRAM`, with NAME=VALUE and a zero byte for each variable on standard
-input. The program gets them beside this one's own environment, and nothing on its standard input. It uses nothing but what
-the interpreter has loaded by then: the user who is left may not be able to read where Python lies.
+It runs as a separate program: `python -I -S launch.py USER UID GID PROGRAM`. Standard input holds the variables, each
+as NAME=VALUE followed by a zero byte. PROGRAM gets them in addition to the launcher's own environment, and its standard
+input is empty.
+
+The launcher uses only modules that are loaded before it switches users, because the unprivileged user may not be able
+to read the Python installation.
 """
 
 import errno
@@ -10,16 +13,18 @@ import os
 import signal
 import sys
 
-CANNOT_EXECUTE = 126  # as a shell says it
+CANNOT_EXECUTE = 126  # the exit code that shells use for this
 
 
 def main(user: str, uid: str, gid: str, program: str) -> int:
-    """Become the user, and execute the program. Returns only when the program could not be executed."""
-    with open("/proc/self/environ", "rb") as file:  # what was given: the interpreter has added its locale to os.environ
+    """Switch to the user and execute the program. Return only if the program could not be executed."""
+    # the original environment: the interpreter has added its locale to os.environ
+    with open("/proc/self/environ", "rb") as file:
         entries = sys.stdin.buffer.read().split(b"\0") + file.read().split(b"\0")
     variables = {name: value for name, equals, value in (entry.partition(b"=") for entry in entries) if equals}
     os.dup2(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC), 0)
-    for ignored in (signal.SIGPIPE, signal.SIGXFSZ):  # by the interpreter; a program would inherit it
+    # the interpreter ignores these, and the program would inherit that
+    for ignored in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(ignored, signal.SIG_DFL)
     os.initgroups(user, int(gid))
     os.setresgid(int(gid), int(gid), int(gid))

@@ -1,10 +1,12 @@
-"""The receiver of answers: a small HTTP server, a process of its own, that turns a link in an alert into a request to the
-manager.
+"""The answer receiver: a small HTTP server, in its own process, that turns a click on a link in an alert into a request
+to the manager.
 
-It holds no key, decides nothing and has no rights: the courier takes the token to the manager (`peer_requests/answers`), and this shows
-what that says. `answering` decides what a request does.
+It holds no key, decides nothing and has no privileges. The peer RPC service forwards the token to the manager
+(`peer_requests/answers`), and the receiver shows the manager's reply. The module `answering` decides what a request
+does.
 
-Bounds: 128 connections (for one more the oldest ends), 10 s for a request; 8 KiB of head, 4 KiB of body, one request on a connection.
+Limits: 128 connections (a further one closes the oldest), 10 s per request, 8 KiB of headers, 4 KiB of body, one
+request per connection.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ from quorate.model.words import in_words
 from .alert_links import PATH
 from .answering import MANAGER_SECONDS, SOCKET, HttpRequest, Refused, Response, fields, respond
 
-# One HTTP request to the receiver of answers, and its answer: h11 reads and writes, nothing here touches a socket.
+# HTTP parsing and serialization with h11. This part does no socket I/O.
 
 
 HEAD_BYTES_MAX = 8 * 1024
@@ -49,12 +51,14 @@ BODY_BYTES_MAX = 4 * 1024
 
 
 class Exchange:
-    """One HTTP request and its answer, without I/O. Give it what comes until there is a request; then ask it for the bytes of the
-    answer."""
+    """One HTTP request and its response, without I/O.
+
+    Pass incoming bytes to `receive_data` until it returns a request. Then call `encode_response` for the bytes to send.
+    """
 
     def __init__(self) -> None:
         self._state = h11.Connection(our_role=h11.SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
-        self._method = b""  # also of a request that is refused: h11 wants no body in the answer to HEAD
+        self._method = b""  # also set for a refused request: h11 allows no body in a response to HEAD
         self._head: HttpRequest | None = None
         self._body = bytearray()
 
@@ -63,7 +67,7 @@ class Exchange:
         return self._head is not None and self._head.wants_json
 
     def received(self, data: bytes) -> HttpRequest | None:
-        """The request, once it is whole. Raises Refused."""
+        """Process incoming bytes. Return the request once it is complete, and None until then. Raises Refused."""
         try:
             self._state.receive_data(data)
             while True:
@@ -85,7 +89,7 @@ class Exchange:
             raise Refused(400, f"This is not a request that is understood here: {error}") from None
 
     def go_on(self) -> bytes:
-        """The response "100 Continue" for a client that asks first whether it may send the body; b"" for others."""
+        """Return "100 Continue" if the client is waiting for it before it sends the body, and b"" otherwise."""
         if not self._state.they_are_waiting_for_100_continue:
             return b""
         return self._state.send(h11.InformationalResponse(status_code=HTTPStatus.CONTINUE, headers=[])) or b""
@@ -101,7 +105,8 @@ class Exchange:
 
 def _request(head: h11.Request) -> HttpRequest:
     headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
-    if "transfer-encoding" in headers and "content-length" in headers:  # a proxy before us may have seen another end
+    # a proxy in front may disagree on where the request ends
+    if "transfer-encoding" in headers and "content-length" in headers:
         raise Refused(400, "The request names two lengths.")
     if int(headers.get("content-length", "0")) > BODY_BYTES_MAX:
         raise Refused(413, "The body is too long.")
@@ -128,7 +133,9 @@ _HEADERS = {
 
 
 class Receiver:
-    """The web server that receives answers to alerts. `socket`: where tokens are taken."""
+    """The web server that receives answers to alerts. `socket` is the path of the local socket to which it forwards
+    tokens.
+    """
 
     def __init__(self, cluster: str, socket: Path, log: Log) -> None:
         self._cluster = cluster
@@ -140,7 +147,7 @@ class Receiver:
             async with asyncio.timeout(REQUEST_SECONDS + MANAGER_SECONDS):
                 await self._serve(reader, writer)
         except (TimeoutError, OSError, asyncio.IncompleteReadError, ssl.SSLError):
-            pass  # who asked is gone, or too slow
+            pass  # the client has disconnected or is too slow
         finally:
             with contextlib.suppress(OSError, ssl.SSLError):
                 writer.close()
@@ -155,15 +162,15 @@ class Receiver:
         except Refused as refused:
             response, message = Response(refused.status, refused.said), str(refused)
         except (ConnectionError, TimeoutError, ssl.SSLError):
-            raise  # of the reading: the manager's silence is no exception
-        except Exception as error:  # a fault of ours must not look like an answer that was taken
+            raise  # these come from reading the request; an unresponsive manager does not raise them
+        except Exception as error:  # an internal error must not look like an accepted answer
             self._log.write("error", "internal-error", {"at": f"answering: {type(error).__name__}: {error}"})
             response, message = Response(503, _FAILED), _FAILED
         writer.write(_shown(exchange, self._cluster, response, message))
         await writer.drain()
 
     async def _answer(self, request: HttpRequest) -> Response:
-        """Answer one HTTP request. Raises Refused."""
+        """Return the response to one HTTP request. Raises Refused."""
         if not access.ANSWERS.allows(Role.OTHER, request.path):
             raise Refused(404, "Answers to alerts are received here, and nothing else.")
         if request.method not in ("GET", "HEAD", "POST"):
@@ -180,7 +187,7 @@ async def _read(exchange: Exchange, reader: asyncio.StreamReader, writer: asynci
 
 
 def _shown(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
-    """A response as HTTP, in JSON or as a page. `message`: what the response says, in words."""
+    """Render a response as HTTP bytes, with a JSON or HTML body. `message` is the response's message as text."""
     if exchange.wants_json:
         kind = "application/json"
         body = json.dumps(response.for_programs(message)).encode() + b"\n"
@@ -205,7 +212,7 @@ def _page(cluster: str, message: str, token: str, words: str) -> str:
 
 
 def _warm_up() -> None:
-    """What is loaded late is loaded now: the user who is left may not be able to read where it lies."""
+    """Trigger all lazy imports now, because the unprivileged user may not be able to read the Python installation."""
     for accepted in (b"application/json", b"text/html"):
         exchange = Exchange()
         exchange.received(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + accepted + b"\r\n\r\n")
@@ -216,7 +223,9 @@ def _warm_up() -> None:
 async def serve(
     chosen: settings.Settings, where: places.Places, log: Log, logs: LogForOthers, sockets: Mapping[str, socket.socket]
 ) -> int:
-    """Receive answers until the process is told to end. `sockets`: what listens for `ANSWERS`, if it is bound."""
+    """Receive answers until SIGTERM or SIGINT arrives. `sockets[ANSWERS]` is the listening socket, if it could be
+    bound.
+    """
     table = chosen.alerts
     assert table.listen is not None
     context = None
@@ -240,13 +249,14 @@ async def serve(
         loop.add_signal_handler(number, ended.set)
     if server is not None:
         log.write("notice", "started", {"process": f"The receiver of answers at {table.base}", "version": __version__})
-    async with server or contextlib.nullcontext():  # the supervisor starts it again when the port is free
+    # without a server, just wait: the supervisor restarts this process when the port is free
+    async with server or contextlib.nullcontext():
         await ended.wait()
     return 0
 
 
 def run(chosen: settings.Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
-    """The process, once forked."""
+    """Run the receiver process after the fork, and return its exit code."""
     unprivileged.let_go(logs.fileno(), *(each.fileno() for each in sockets.values()))
     where = places.places(chosen)
     log = Log(chosen.node, "answers", chosen.log_file)

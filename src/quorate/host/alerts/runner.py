@@ -1,12 +1,16 @@
-"""Runs alert agents: the environment of Pacemaker's contract, least rights, the end of the whole group at the timeout.
+"""Runs alert agents with Pacemaker's alert environment and the least privileges, and kills the agent's process group at
+the timeout.
 
-Started as root, an agent runs as the user `alert_user` of quorate.toml: without it as hacluster where there is such a
-user (as under Pacemaker), else as nobody. It gets no argument, nothing on standard input, and no variable of the manager's
-environment but PATH and the locale. An action is in the ledger while it runs, so that a manager that comes after one that
-was killed ends it before the same alert is told again.
+If the manager runs as root, an agent runs as the user that quorate.toml configures (`alerts.user`). The default is
+hacluster if that user exists (as under Pacemaker), and nobody otherwise. The agent gets no arguments and empty standard
+input, and inherits only PATH and the locale from the manager's environment.
 
-The alert's attributes are variables that people have named. No program that still is root has them in its environment: `launch`
-adds them when the rights are gone. Those by which code is loaded (`model/agents/programs`) are left out, which is told once.
+A running agent is recorded in the ledger (the on-disk list of running actions). If the manager is killed, its successor
+uses the ledger to kill the agent before it sends the same alert again.
+
+An alert's attributes become user-defined environment variables. No process that is still root has them in its
+environment: `launch` adds them after it has dropped privileges. Variables that control which code is loaded
+(`model/agents/programs`) are left out, and this is logged once.
 """
 
 from __future__ import annotations
@@ -40,29 +44,32 @@ from . import launch
 from .alert_links import ANSWER_SECONDS, Links
 from .journal import stamped
 
-# Whose rights an alert agent gets.
-# The user's name may come from a directory service, which is slow or silent when the network is. So a thread looks it up, and only the
-# alerts wait. A user that was found is kept: an alert about a lost network must not need it.
+# The account under which alert agents run. The user may come from a directory service, which is slow or unresponsive
+# when the network is. A thread therefore does the lookup, so that only the alerts wait. A successful result is cached,
+# because an alert about a network failure must not depend on the network.
 
 
 USERS = ("hacluster", "nobody")
 
-_Account = pwd.struct_passwd | None  # None: the rights of this process
+_Account = pwd.struct_passwd | None  # None: keep the privileges of this process
 
 
 class NoUser(Exception):
-    """The configured user cannot be used; one sentence."""
+    """The configured user cannot be used. The message is one sentence."""
 
 
 class _Silent(Exception):
-    """The directory service has not said in time whether there is such a user."""
+    """The directory service did not answer the user lookup in time."""
 
 
 Then = Callable[[_Account | Exception], None]
 
 
 def account_of(name: str) -> _Account:
-    """The account under which alert agents run; None: no change of user is needed or possible. `name` "": the usual user. Raises NoUser."""
+    """Return the account under which alert agents run, or None if no change of user is needed or possible.
+
+    An empty `name` selects the default user. Raises NoUser.
+    """
     if os.geteuid() != 0:
         return None
     for candidate in (name,) if name else USERS:
@@ -77,7 +84,7 @@ def account_of(name: str) -> _Account:
 
 
 class _Accounts:
-    """The account of one name. Used by the event loop's thread only."""
+    """Looks up and caches the account for one user name. Only the event loop's thread uses it."""
 
     def __init__(self, loop: Loop, name: str) -> None:
         self._loop = loop
@@ -88,8 +95,10 @@ class _Accounts:
         self._is_asked = False
 
     def find(self, then: Then, patience_s: float) -> None:
-        """Look the account up. `then` gets the account or what is wrong with it, once: inside this call if it is known, else after
-        `patience_s` at most."""
+        """Look up the account, and call `callback` exactly once with the account or with an exception.
+
+        If the account is cached, the callback runs inside this call. Otherwise it runs within `timeout_s`.
+        """
         if self._known:
             then(self._known[0])
             return
@@ -110,7 +119,7 @@ class _Accounts:
             found = account_of(self._name)
         except Exception as error:
             found = error
-        with suppress(RuntimeError):  # the loop has ended meanwhile
+        with suppress(RuntimeError):  # the event loop was closed in the meantime
             self._loop.call_soon_threadsafe(self._found, found)
 
     def _found(self, found: _Account | Exception) -> None:
@@ -124,7 +133,7 @@ class _Accounts:
 
 
 SETPRIV = "/usr/bin/setpriv"
-NOT_RUN = 69  # EX_UNAVAILABLE: told in the report; another call would not help
+NOT_RUN = 69  # EX_UNAVAILABLE: the exit code reported when the agent cannot be run; a retry would not help
 _INHERITED = ("PATH", "LANG", "LC_ALL", "LC_CTYPE", "TZ")
 _REASON_CHARACTERS_MAX = 300
 
@@ -133,18 +142,20 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """What alert agents are run with. `user` "": the usual one. `variables`: for every agent."""
+    """The settings with which alert agents are run."""
 
     run_directory: Path
     node: str
     cluster: str
-    user: str = ""
+    user: str = ""  # "" selects the default user
     commands: Path | None = None
     agents: Path = msgspec.field(default_factory=lambda: shipped("alert"))
-    variables: dict[str, str] = msgspec.field(default_factory=dict)
+    variables: dict[str, str] = msgspec.field(default_factory=dict)  # environment variables for every agent
 
 
 class AlertRunner:
+    """Executes `RunAlert` effects, and passes an `AlertExited` event to `deliver` for each."""
+
     def __init__(self, loop: Loop, deliver: Deliver, settings: AlertSettings, links: Links, tell: Tell) -> None:
         self._loop = loop
         self._deliver = deliver
@@ -153,7 +164,7 @@ class AlertRunner:
         self._tell = tell
         self._refused: set[tuple[str, str]] = (
             set()
-        )  # (alert, attribute) that were told; as many as the configuration has
+        )  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
         self._ledger = Ledger(settings.run_directory / "ledger")
         self._running: dict[str, RunningProcess] = {}
         self._accounts = _Accounts(loop, settings.user)
@@ -167,14 +178,17 @@ class AlertRunner:
             if isinstance(account, Exception):
                 raise account
             self._start(effect, self._program(effect.path), account)
-        except Exception as error:  # nothing in one alert may end the manager: the next one would run it again
+        # no alert may crash the manager, because the next manager would run it again
+        except Exception as error:
             reason, is_late = f"{effect.path} cannot be run: {error}", isinstance(error, _Silent)
             self._loop.call_soon(
                 self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=is_late, reason=reason)
             )
 
     def _program(self, path: str) -> Path:
-        """One that comes with quorate, by its name, or any by its whole path."""
+        """Return the agent's executable. `path` is an absolute path or the name of an agent that is shipped with
+        quorate.
+        """
         if not path.startswith("/") and not is_name(path):
             raise SpawnError(say("reasons.whole-path"), missing=True)
         found = Path(path) if path.startswith("/") else self._settings.agents / path
@@ -219,7 +233,11 @@ class AlertRunner:
             raise
 
     def _attributes(self, effect: fx.RunAlert, environment: dict[str, str]) -> dict[str, str]:
-        """The attributes of the alert that become variables. They may replace the locale in `environment`, and nothing else of it."""
+        """Return the alert's attributes that become environment variables.
+
+        An attribute may replace an inherited variable such as the locale, which is then removed from `environment`. It
+        may replace no other variable.
+        """
         found: dict[str, str] = {}
         for name, value in effect.recipient.parameters.items():
             if chooses_code(name):
@@ -232,7 +250,9 @@ class AlertRunner:
         return found
 
     def _environment(self, effect: fx.RunAlert) -> dict[str, str]:
-        """An alert agent's environment without the attributes: names of the cluster's own."""
+        """Return the agent's environment without the alert's attributes: only variables whose names the cluster
+        defines.
+        """
         event = stamped(effect.event)
         settings, recipient = self._settings, effect.recipient
         found = {name: os.environ[name] for name in _INHERITED if name in os.environ}
@@ -255,6 +275,7 @@ class AlertRunner:
         return {name: value.replace("\0", "") for name, value in found.items()}
 
     def _answers(self, question: alerts.TakeoverQuestion, addressee: str) -> dict[str, str]:
+        """Return the QUORATE_answer_* variables: the expiry time, and a token and a link for each possible answer."""
         wall = int(time.time())
         until = question.until or wall + ANSWER_SECONDS
         found = {"QUORATE_answer_until": str(until)}
@@ -267,7 +288,7 @@ class AlertRunner:
 
 
 def contract(event: alerts.AlertEvent, recipient: alerts.Recipient) -> dict[str, str]:
-    """CRM_alert_*, and the same under the older prefix CRM_notify_*."""
+    """Return Pacemaker's CRM_alert_* variables, and the same values under the older prefix CRM_notify_*."""
     values = dict(event.values)
     if "desc" not in values and event.code:
         values["desc"] = sentence(event.code, event.fields)
@@ -286,7 +307,7 @@ def contract(event: alerts.AlertEvent, recipient: alerts.Recipient) -> dict[str,
 
 
 def timestamp(form: str, wall_us: int) -> str:
-    """Local time as date(1) writes it, with %N and %3N, %06N ... for the fraction of the second."""
+    """Format a time in the local zone as date(1) does, including %N, %3N, %06N ... for fractions of a second."""
     seconds, microseconds = divmod(wall_us, 1_000_000)
     fraction = f"{microseconds:06d}000"
     parts = form.split("%%")
@@ -307,7 +328,7 @@ def timestamp(form: str, wall_us: int) -> str:
 
 
 def as_user(account: pwd.struct_passwd) -> list[str]:
-    """The beginning of a command line that gives up root's rights."""
+    """Return the command-line prefix that drops root privileges and runs a program as `account`."""
     return [
         SETPRIV,
         f"--reuid={account.pw_uid}",
@@ -319,8 +340,11 @@ def as_user(account: pwd.struct_passwd) -> list[str]:
 
 
 def launched_as(account: pwd.struct_passwd) -> list[str]:
-    """The same for a program that gets variables when the rights are gone. It costs the start of an interpreter, so it is only for
-    alerts with attributes."""
+    """Return the command-line prefix that runs a program as `account` through `launch`, which sets variables after
+    dropping privileges.
+
+    This costs an interpreter start, so it is used only for alerts that have attributes.
+    """
     interpreter = python.file(str(Path(launch.__file__)))
     return [SETPRIV, "--inh-caps=-all", "--", *interpreter, account.pw_name, str(account.pw_uid), str(account.pw_gid)]
 

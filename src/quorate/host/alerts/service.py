@@ -1,4 +1,8 @@
-"""Alerts in the manager's process: the journal and the agents for its effects, the check of answers for its socket."""
+"""The alert service in the manager process.
+
+It executes the manager's alert effects (journal writes and agent runs), and verifies the answer tokens that arrive on
+the manager's socket. An answer token is a signed decision that an operator sends back in reply to an alert.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +32,10 @@ _RC_DISABLED = 1
 
 
 class AlertService:
-    """The part of the manager's process that sends alerts and takes their answers. `post` takes the events for the manager; `tell` may be
-    called from a thread."""
+    """Sends alerts and accepts operators' answers, inside the manager process.
+
+    `post` delivers events to the manager. `report` logs a message, and may be called from another thread.
+    """
 
     def __init__(
         self,
@@ -68,11 +74,18 @@ class AlertService:
             self._runner.perform(effect)
 
     def close(self) -> None:
-        """Close the journal. Agents that run are left to their end; what is not known to be told is told again by the next manager."""
+        """Close the journal. Running agents are left to finish. The next manager resends every alert whose delivery is
+        not confirmed.
+        """
         self._journal.close()
 
     def checked(self, event: events.Event) -> events.Event | effects.Answer:
-        """A genuine token as the request that it stands for; another one as the answer to who sent it."""
+        """Check an event before the manager sees it, and return either the event to handle or a direct reply to the
+        client.
+
+        A valid answer token becomes the request that it stands for. An invalid token, or a query about a token, gets a
+        direct reply. If the alert service is disabled, tokens and new alerts are refused. Other events pass unchanged.
+        """
         if not isinstance(event, events.Asked):
             return event
         request = event.request
@@ -92,7 +105,7 @@ class AlertService:
         except answers.AnswerError as error:
             if (
                 isinstance(request, protocol.AnswerGiven) and clock.now() - self._refused_at > SECOND
-            ):  # strangers must not fill the disk
+            ):  # rate limit: anonymous clients must not be able to fill the disk
                 self._refused_at = clock.now()
                 self._tell("warning", "answer-refused", {"code": error.code, "error": str(error)})
             return reply(event, rc=_RC[error.code], message=error.said, data={"code": error.code})

@@ -1,11 +1,13 @@
-"""How arbiters are reached: one driver for each kind, behind one interface.
+"""Drivers for arbiters, one per kind, behind a common interface.
 
-A kind's driver is the class `Driver(arbiter, surroundings)` in the module that has the kind's name; it is loaded when such an arbiter
-is configured. Kinds that only postpone are not asked and have none.
+An arbiter is a third party, such as a quorum disk, a lock service or a witness, that helps to decide whether a
+partition may run resources. The driver for a kind is the class `Driver(arbiter, surroundings)` in the module named
+after the kind. It is imported when such an arbiter is configured. Kinds that only postpone a decision are never queried
+and have no driver.
 
-A driver carries a question out and nothing else: when to ask and what an answer is worth is the core's. `ask` answers within
-the arbiter's `timeout_ms` whatever happens (`Verdict.SILENT` with the cause as `detail`), never raises, and may be asked
-again while an earlier question is still open; answers to old questions are dropped by the core.
+A driver only executes a question. The core decides when to ask and what an answer means. `ask` always returns within
+the arbiter's `timeout_ms` (if necessary with `Verdict.SILENT` and the cause in `detail`) and never raises. It may be
+called again while an earlier question is pending; the core drops answers to old questions.
 """
 
 from __future__ import annotations
@@ -20,27 +22,30 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
 
 
 class Surroundings(msgspec.Struct, frozen=True, kw_only=True):
-    """What a driver may need of its node. `nodes`: (name, id) of all, sorted by id. `secret`: the cluster's key material.
-    `addresses`: this node's own, of its heartbeat links."""
+    """The facts about the local node that a driver may need."""
 
     cluster: str
     node: str
     node_id: int
     boot_id: str
-    nodes: tuple[tuple[str, int], ...]
+    nodes: tuple[tuple[str, int], ...]  # (name, id) of all nodes, sorted by id
     run_dir: Path
     state_dir: Path
-    secret: bytes
-    addresses: tuple[str, ...] = ()
+    secret: bytes  # the cluster's key material
+    addresses: tuple[str, ...] = ()  # this node's addresses on its heartbeat links
 
 
 class Driver(Protocol):
+    """The interface that every arbiter driver implements."""
+
     async def ask(self, question: Question) -> ArbiterAnswer: ...
 
     async def close(self) -> None: ...
 
 
 def open_driver(arbiter: Arbiter, surroundings: Surroundings) -> Driver:
-    """Load the driver for an arbiter's kind, and make one. Raises `ValueError` with one sentence for options that cannot be used."""
+    """Import the driver for the arbiter's kind and create an instance. Raises `ValueError`, with a one-sentence
+    message, for invalid options.
+    """
     module = importlib.import_module(f"{__name__}.{arbiter.kind}")
     return cast(Driver, module.Driver(arbiter, surroundings))

@@ -1,8 +1,11 @@
-"""Asks the arbiters: carries the core's questions to their drivers and the answers back, one task for each question. It can also try each
-arbiter once, without a cluster.
+"""Passes the core's questions to the arbiter drivers and posts their answers, with one task per question.
 
-Bounds: the core asks each arbiter one question at a time; a question that outlives the arbiter's `timeout_ms` by
-`MARGIN_SECONDS` is cut and answered with SILENT. A driver that cannot be opened, or that raises, is silent, and says why.
+Arbiters are the third parties (quorum disk, lock service, witness, ...) that help to decide whether a partition may run
+resources. `try_arbiters` also tests each of them once, without a running cluster.
+
+Bounds: the core asks each arbiter one question at a time. A question that exceeds the arbiter's `timeout_ms` by
+`MARGIN_SECONDS` is cancelled and answered with SILENT. If a driver cannot be opened or raises an exception, the answer
+is SILENT and includes the cause.
 """
 
 from __future__ import annotations
@@ -23,16 +26,19 @@ from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
 
 MARGIN_SECONDS = 0.5
-LEAVE_SECONDS = 3.0  # for releases that are under way when the manager ends
-OPEN_AGAIN_SECONDS = 5.0  # what a driver needs may not be there yet: a file, the clock's time
+LEAVE_SECONDS = 3.0  # time for releases that are in flight when the manager exits
+# something that a driver needs may not be ready yet, such as a file or the correct time
+OPEN_AGAIN_SECONDS = 5.0
 TASKS_MAX = 64
-WRITTEN_TO = frozenset({"witness"})
+WRITTEN_TO = frozenset({"witness"})  # kinds to which every node reports its state continuously
 
 Open = Callable[[Arbiter, Surroundings], Driver]
 
 
 class ArbiterClient:
-    """Puts the manager's questions to the arbiters. `ask` returns at once; the answer comes as an event. Lives in the manager's loop."""
+    """Sends the manager's questions to the arbiters, in the manager's event loop. `ask` returns at once, and the answer
+    is posted as an event.
+    """
 
     def __init__(
         self,
@@ -50,8 +56,11 @@ class ArbiterClient:
         self._openings: list[asyncio.Task[None]] = []
 
     def begin(self) -> None:
-        """Opens those to which every node writes all the time, also one that never asks, as soon as they can be opened. What hinders
-        one is told with the first answer."""
+        """Open the drivers of `REPORTING_KINDS` as soon as possible, because even a node that never asks a question
+        must report to them.
+
+        If a driver cannot be opened, the cause is reported with the first answer.
+        """
         loop = asyncio.get_running_loop()
         self._openings = [
             loop.create_task(self._open_when_possible(arbiter))
@@ -67,13 +76,15 @@ class ArbiterClient:
                 await asyncio.sleep(OPEN_AGAIN_SECONDS)
 
     def _driver(self, arbiter: Arbiter) -> Driver:
-        """The driver of an arbiter, made anew when its settings have changed. Raises ValueError, OSError, ImportError."""
+        """Return the arbiter's driver, and recreate it if the arbiter's settings have changed. Raises ValueError,
+        OSError, ImportError.
+        """
         known = self._drivers.get(arbiter.name)
         if known is not None and known[0] == arbiter:
             return known[1]
         driver = self._open(arbiter, self._surroundings())
         self._drivers[arbiter.name] = arbiter, driver
-        if known is not None:  # of a change of the settings that was undone
+        if known is not None:  # left over from a settings change that was rolled back
             self._begin(known[1].close())
         return driver
 
@@ -89,7 +100,7 @@ class ArbiterClient:
         task.add_done_callback(self._tasks.discard)
 
     async def close(self) -> None:
-        """Questions under way, a release above all, are given a moment."""
+        """Close all drivers, after a short wait for the questions in flight, above all for releases."""
         for opening in self._openings:
             opening.cancel()
         if self._tasks:
@@ -118,8 +129,11 @@ class ArbiterClient:
 
 
 def surroundings(chosen: Settings, where: Places) -> Surroundings:
-    """What drivers may know of this node. Without a key file of ours (Corosync has its own) the secret is empty. Raises
-    ValueError when there is one that cannot be used."""
+    """Return the facts about this node that drivers may use.
+
+    Without a quorate key file (Corosync has its own), the secret is empty. Raises ValueError if the key file exists but
+    cannot be used.
+    """
     secret = b""
     try:
         secret = load_keys(Path(chosen.key_file))[0].secret if os.path.exists(chosen.key_file) else b""
@@ -144,16 +158,18 @@ def _silent(question: Question, detail: str) -> events.ArbiterAnswered:
     )
 
 
-# Tries each arbiter once from this node, whether the cluster runs or not: can it be used, and does it answer?
-# Only looks are taken (`Operation.LOOK`): nothing is granted, nothing is recorded. Drivers are opened outside of a running loop, so that
-# none of them begins, or ends, what it does for a node that runs (a witness would take that for the node's departure).
+# A one-time test of each arbiter from this node, with or without a running cluster: can it be used, and does it answer?
+# The test is read-only (`Operation.LOOK`), so nothing is granted or recorded. Drivers are opened outside a running
+# event loop, so that none starts or stops the background work that it does for a running node (a witness would conclude
+# that the node has left).
 
 
-NOT_ASKED = ("disk",)  # its process answers only while the node runs; `quorate disk check` reads the device itself
+# the disk process answers only while the node runs; `quorate disk check` reads the device directly
+NOT_ASKED = ("disk",)
 
 
 def try_arbiters(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
-    """Try the arbiters. Returns one sentence, by name, for each that cannot be used or gives no answer."""
+    """Test the arbiters. Return a one-sentence problem, by name, for each that cannot be used or does not answer."""
     found: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
     for arbiter in arbiters:
@@ -172,6 +188,7 @@ async def _asked(drivers: list[tuple[Arbiter, Driver]], surroundings: Callable[[
 
 
 async def _ask(arbiter: Arbiter, driver: Driver, here: Surroundings) -> str:
+    """Send one read-only question and close the driver. Return the problem, or "" if there is none."""
     look = Question(
         arbiter=arbiter.name,
         key=1,

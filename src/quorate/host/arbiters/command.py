@@ -1,13 +1,16 @@
-"""A health check of one's own: a program whose exit code says whether this node is fit to go on. A veto.
+"""Arbiter driver for a custom health check: a program whose exit code says whether this node is fit to continue. It can
+only veto.
 
-Options: `command` (an absolute path and its arguments, quoted as in a shell, but run without one), `clear` (exit codes
-that mean "nothing is against it", separated by commas; default 0).
+Options: `command` is an absolute path with arguments, quoted as in a shell but run without one. `clear` lists the exit
+codes that mean "no objection", separated by commas (default 0).
 
-Another exit code is OBJECTS. A program that cannot be executed, does not end in time, or is ended by a signal is SILENT:
-both take the right away, but the cause is told apart. What does not end is killed with its whole process group, and no
-second one is started beside one that could not be ended. The first line of its output is the reason for people.
+Any other exit code gives the verdict OBJECTS. A program that cannot be executed, times out or is killed by a signal
+gives SILENT. Both verdicts withdraw the permission to run resources, but are reported as different causes. A program
+that times out is killed with its whole process group. While one survives the kill, no second one is started. The first
+line of the output is the reason shown to the operator.
 
-Its environment has PATH, LC_ALL and QUORATE_ARBITER, QUORATE_CLUSTER, QUORATE_NODE, QUORATE_NODE_ID, QUORATE_MEMBERS.
+The program's environment contains PATH, LC_ALL, QUORATE_ARBITER, QUORATE_CLUSTER, QUORATE_NODE, QUORATE_NODE_ID and
+QUORATE_MEMBERS.
 """
 
 from __future__ import annotations
@@ -36,7 +39,9 @@ class CheckCommand(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
-    """Read the options of an arbiter of the kind `command`. Raises ValueError, one sentence with the remedy."""
+    """Parse the options of an arbiter of the kind `command`. Raises ValueError with one sentence that includes the
+    remedy.
+    """
     for option in options:
         if option not in _OPTIONS:
             raise ValueError(f"arbiter {name}: unknown option {option}; a command knows {', '.join(_OPTIONS)}")
@@ -63,11 +68,11 @@ class Driver:
         self._surroundings = surroundings
         self._timeout_s = arbiter.timeout_ms / 1000 * _SHARE_OF_TIMEOUT
         self._running: RunningProcess | None = None
-        self._survivor = 0  # a run that could not be ended, by its process id
+        self._survivor = 0  # PID of a run that could not be killed; 0 if there is none
         self._waiting: list[asyncio.Future[Exit]] = []
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        """Questions asked while the program runs get the same run's answer."""
+        """Run the program and return its verdict. Questions that arrive while it runs share the result of that run."""
         if self._survivor and Path(f"/proc/{self._survivor}").exists():
             return self._answer(
                 question, Verdict.SILENT, f"{self._check.argv[0]} (process {self._survivor}) cannot be ended"
@@ -95,6 +100,7 @@ class Driver:
             self._running.kill()
 
     async def _ended(self, question: Question) -> Exit:
+        """Start the program unless it is already running, and wait for it to exit."""
         loop = asyncio.get_running_loop()
         waiting: asyncio.Future[Exit] = loop.create_future()
         if self._running is None:
@@ -140,7 +146,9 @@ class Driver:
 
 
 def _reason(ended: Exit) -> str:
-    """The first line that it printed, for people: without control characters, and short."""
+    """Return the first line of the program's output as a message suffix (": ..."), shortened and without control
+    characters.
+    """
     text = (ended.output or ended.errors).decode("utf-8", "replace").strip().partition("\n")[0]
     clean = "".join(each if each.isprintable() else " " for each in text[:REASON_CHARACTERS_MAX]).strip()
     return f": {clean}" if clean else ""

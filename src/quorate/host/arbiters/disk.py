@@ -1,9 +1,11 @@
-"""The quorum disk as an arbiter: questions go to this node's disk process over a local socket.
+"""Arbiter driver for the quorum disk: it forwards questions to this node's disk process over a local socket.
 
-The disk process owns the node's slot and all that is read and written (`host/disk/service`); here is only the way there. The
-question that waits is answered by the disk process a tenth before `timeout_ms` in any case, so what is SILENT here is a
-process that is not there or hangs itself. That of a disk that is to come (`host/disk/coming`) is started when the disk is asked, and
-waited for.
+The disk process owns the node's slot on the disk and does all reads and writes (`host/disk/service`). It always answers
+a pending question a tenth before `timeout_ms`. A SILENT verdict produced here therefore means that the process is
+missing or hangs.
+
+For a disk that a pending settings change adds (`host/disk/coming`), the disk process is started when the disk is asked,
+and the driver waits for it.
 """
 
 from __future__ import annotations
@@ -20,12 +22,14 @@ from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Ver
 from quorate.model.untrusted import decode_msgpack
 
 _AGAIN_SECONDS = 0.1
-_NORMAL_SECONDS = 0.5  # a change of the settings is over by then, if no node is lost
+_NORMAL_SECONDS = 0.5  # a settings change completes within this time, unless a node is lost
 
 
 class Driver:
-    """One connection, made when it is needed and again after it broke. Questions overtake each other: an answer goes to
-    the question whose key it names."""
+    """A single connection to the disk process, opened on demand and reopened after a failure.
+
+    Answers may arrive out of order, and are matched to questions by their key.
+    """
 
     def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
         if not arbiter.options.get("device"):
@@ -65,6 +69,9 @@ class Driver:
             await asyncio.gather(self._reading, return_exceptions=True)
 
     async def _send_when_served(self, question: Question) -> None:
+        """Send a question to a disk that is being added. Retry until its process listens, and request its start if the
+        wait is long.
+        """
         asked_at = asyncio.get_running_loop().time()
         while True:
             try:
@@ -100,7 +107,9 @@ class Driver:
             future.set_result(answer)
 
     def _let_go(self, cause: str) -> None:
-        """Close the connection to the disk's process. Whoever waits is told; the next question connects anew."""
+        """Close the connection to the disk process, and answer all pending questions with SILENT. The next question
+        reconnects.
+        """
         if self._writer is not None:
             self._writer.close()
             self._writer = None

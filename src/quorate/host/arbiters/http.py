@@ -1,7 +1,9 @@
-"""A small HTTP/1.1 client on asyncio and h11: kept connections, verified TLS, bounded answers, JSON in and out.
+"""A small HTTP/1.1 client on asyncio and h11 for the arbiters' JSON APIs, with keep-alive, verified TLS and bounded
+responses.
 
-For questions that may be asked twice: when a kept connection turns out to be closed, the question is sent again on a new one.
-The time limit is the caller's (`asyncio.timeout`); a connection whose answer was not read whole is not used again.
+Use it only for idempotent requests: if a kept-alive connection turns out to be closed, the request is resent on a new
+one. The caller sets the time limit (`asyncio.timeout`). A connection whose response was not read completely is not
+reused.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ _READ_BYTES = 16_384
 
 
 class HttpError(Exception):
-    """What came is no answer that can be used; one sentence."""
+    """The server's response cannot be used. The message is one sentence."""
 
 
 class HttpAnswer(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,7 +33,7 @@ class HttpAnswer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def split(url: str) -> SplitResult:
-    """Check an HTTP address, and split it into its parts. Raises `ValueError` with one sentence."""
+    """Validate an HTTP URL and split it into its parts. Raises `ValueError` with a one-sentence message."""
     shown = mask_urls(url)
     try:
         parts = urlsplit(url)
@@ -50,7 +52,7 @@ class _Connection:
         self.reader = reader
         self.writer = writer
         self.state = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
-        self.has_heard = False
+        self.has_heard = False  # whether any byte of the current response has arrived
 
     async def next(self) -> h11.Event | type[h11.PAUSED]:
         while True:
@@ -69,7 +71,7 @@ class _Connection:
 
 class HttpClient:
     def __init__(self, url: str, context: ssl.SSLContext | None = None) -> None:
-        """Prepare a client for an address. `context`: for https. Raises `ValueError` with one sentence."""
+        """Prepare a client for `url`. `context` is used for https. Raises `ValueError` with a one-sentence message."""
         parts = split(url)
         self._host = parts.hostname or ""
         self._port = parts.port or (443 if parts.scheme == "https" else 80)
@@ -80,7 +82,7 @@ class HttpClient:
         self._idle: list[_Connection] = []
 
     async def ask(self, method: str, path: str, headers: dict[str, str] | None = None, body: bytes = b"") -> HttpAnswer:
-        """Send a request, and return the answer. Raises `OSError` (TLS included) and `HttpError`."""
+        """Send a request and return the response. Raises `OSError` (including TLS errors) and `HttpError`."""
         while self._idle:
             connection = self._idle.pop()
             try:
@@ -128,7 +130,8 @@ class HttpClient:
             sent += state.send(h11.Data(data=body)) or b""
         sent += state.send(h11.EndOfMessage()) or b""
         writer.write(sent)
-        with contextlib.suppress(ConnectionError):  # an answer may have come before it was cut
+        # a response may have arrived before the connection was closed
+        with contextlib.suppress(ConnectionError):
             await writer.drain()
         status, received = 0, bytearray()
         while True:

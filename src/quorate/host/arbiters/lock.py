@@ -1,9 +1,11 @@
-"""The lock service as an arbiter (`quorate-arbiter`): one question is one HTTP request, its answer one verdict.
+"""Arbiter driver for the lock service (`quorate-arbiter`). Each question is one HTTP request, and each response becomes
+one verdict.
 
-Options (`model/arbiters`): `url`, `token_file` (the client's token, readable by root only), `name` (of the lock; default: the
-cluster's), `server_ca` (who signed the service's certificate; default: the system's authorities), `insecure` (http is accepted).
+The options are defined in `model/arbiters`: `url`; `token_file` (the client's token, readable only by root); `name`
+(the lock's name, by default the cluster's); `server_ca` (the CA of the service's certificate, by default the system's
+CAs); `insecure` (allows plain http).
 
-An answer is believed only if it is whole and about what was asked; all else is `SILENT` with the cause.
+A response is trusted only if it is complete and matches the question. Anything else gives `SILENT` with the cause.
 """
 
 from __future__ import annotations
@@ -25,11 +27,12 @@ from .http import HttpAnswer, HttpClient, HttpError
 
 OPTIONS = tuple(option.name for option in KIND_OPTIONS["lock"])
 TOKEN_BYTES_MAX = 256
-_Number = Annotated[int, msgspec.Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]  # a larger one could not be told to other nodes
+# Larger numbers could not be sent to other nodes.
+_Number = Annotated[int, msgspec.Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]
 
 
 class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """What the service answers, as far as it is needed here."""
+    """The fields of the lock service's response that are needed here."""
 
     outcome: str
     lock: str = ""
@@ -49,12 +52,12 @@ _TOLD, _MISTAKEN = msgspec.json.Decoder(LockAnswer), msgspec.json.Decoder(_Mista
 
 
 def told_in(body: bytes) -> LockAnswer:
-    """Decode an answer of the lock service. Raises msgspec.DecodeError."""
+    """Decode a response body of the lock service. Raises msgspec.DecodeError."""
     return decoded(_TOLD, body)
 
 
 def message_in(body: bytes) -> str:
-    """The message in an answer that reports an error."""
+    """Return the message in the body of an error response."""
     try:
         return decoded(_MISTAKEN, body).message[:200] or "no reason was given"
     except msgspec.DecodeError:
@@ -62,7 +65,7 @@ def message_in(body: bytes) -> str:
 
 
 def read_token(path: str) -> str:
-    """Read the client's token from its file. Raises `ValueError` with one sentence."""
+    """Read the client's token from its file. Raises `ValueError` with a one-sentence message."""
     try:
         with open(path, "rb") as file:
             mode = os.fstat(file.fileno()).st_mode
@@ -117,7 +120,7 @@ class Driver:
             return self._read(question, answer)
         except TimeoutError:
             return _silent(question, f"{place}: no answer in {self._arbiter.timeout_ms} ms")
-        except (OSError, UnicodeError) as error:  # a host name that cannot be one is a UnicodeError
+        except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
             tls.trust_again(self._context, self._arbiter.options.get("server_ca", ""), error)
             return _silent(question, tls.sentence(error, place))
         except HttpError as error:
@@ -153,18 +156,18 @@ class Driver:
         )
 
     def _read_token_again(self) -> None:
-        """Read the token file again. It may have been changed since the start."""
+        """Reload the token file, which may have changed since startup."""
         try:
             self._token = read_token(self._arbiter.options["token_file"])
         except ValueError:
-            return  # the service's own words say what is wrong
+            return  # the service's error message will explain the problem
 
     async def close(self) -> None:
         self._client.close()
 
 
 def verdict_of(told: LockAnswer, question: Question) -> Verdict | None:
-    """The verdict in the lock service's answer. None: the answer does not fit the question."""
+    """Return the verdict in the lock service's response, or None if the response does not match the question."""
     is_mine = told.owner == question.holder
     if told.outcome == "granted":
         asked = question.operation in (Operation.ACQUIRE, Operation.RENEW)

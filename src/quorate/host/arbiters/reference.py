@@ -1,12 +1,13 @@
-"""Reference addresses: what must answer (a router, a switch) before this node believes that it is not the one cut off.
+"""Arbiter driver for reference addresses (ping nodes): hosts, such as a router or a switch, that must respond before
+this node concludes that it is not the isolated one.
 
-A veto, never a vote: both sides may reach the router, so a clear answer alone decides nothing.
+It is a veto, never a vote. Both partitions may reach the router, so a CLEAR verdict alone decides nothing.
 
-Options: `addresses` (IPv4 and IPv6, separated by commas), `need` (how many must answer, default 1), `method` (`icmp`, `arp`
-for ARP and Neighbour Discovery, `either`; default icmp), `interface` (ask through this one only).
+Options: `addresses` (IPv4 and IPv6, separated by commas); `need` (how many must respond, default 1); `method` (`icmp`,
+`arp` for ARP and Neighbour Discovery, or `either`; default icmp); `interface` (probe only through this interface).
 
-No answer from enough addresses is OBJECTS. A look that could not be taken at all (no socket, no right) is SILENT. An address
-that this node holds itself proves nothing and never counts as answering.
+If too few addresses respond, the verdict is OBJECTS. If no probe could be sent (no socket, no permission), it is
+SILENT. An address that this node holds itself proves nothing, and never counts as responding.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 ADDRESSES_MAX = 16
 METHODS = ("icmp", "arp", "either")
 _OPTIONS = ("addresses", "need", "method", "interface", "reboot")
-_SHARE_OF_TIMEOUT = 0.9  # what is left pays for the loop's own delays, so that an answer is there in time
+_SHARE_OF_TIMEOUT = 0.9  # the rest covers event loop delays, so that the answer arrives in time
 
 
 class References(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,7 +36,9 @@ class References(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_options(name: str, options: Mapping[str, str]) -> References:
-    """Read the options of an arbiter of the kind `reference`. Raises ValueError, one sentence with the remedy."""
+    """Parse the options of an arbiter of the kind `reference`. Raises ValueError with one sentence that includes the
+    remedy.
+    """
     for option in options:
         if option not in _OPTIONS:
             raise ValueError(f"arbiter {name}: unknown option {option}; a reference knows {', '.join(_OPTIONS)}")
@@ -80,11 +83,12 @@ class Driver:
         )
 
     async def close(self) -> None:
-        """Do nothing: nothing stays open between two questions."""
+        """Do nothing, because nothing stays open between questions."""
 
     async def _answered(self, addresses: list[str]) -> list[str]:
-        """Ask the addresses, and return those that answered, in the order of the options. Raises ProbeError when none of the methods could
-        be used."""
+        """Probe the addresses and return those that responded, in the configured order. Raises ProbeError if no method
+        could be used.
+        """
         need = self._references.need
         if not addresses:
             return []

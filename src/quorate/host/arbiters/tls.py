@@ -1,4 +1,6 @@
-"""TLS for what arbiters speak: contexts for both ends, and one clear sentence for each way in which a certificate fails."""
+"""TLS for arbiter connections: client and server contexts, and a clear one-sentence message for each kind of
+certificate failure.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from quorate.host import clock
 
 
 class TlsError(Exception):
-    """A certificate, a key or an authority cannot be used; one sentence with the remedy."""
+    """A certificate, key or CA file cannot be used. The message is one sentence that includes the remedy."""
 
 
 def _readable(path: str, what: str) -> None:
@@ -24,8 +26,10 @@ def _readable(path: str, what: str) -> None:
 
 
 def server_context(certificate: str, key: str, *, checks_time: bool = True) -> ssl.SSLContext:
-    """The TLS context of a server. `checks_time`: check that the certificate is valid now, which needs a large library. Raises
-    `TlsError`."""
+    """Return a TLS context for a server.
+
+    With `checks_time`, also check that the certificate is valid now, which imports a large library. Raises `TlsError`.
+    """
     _readable(certificate, "certificate")
     _readable(key, "key")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -45,16 +49,22 @@ def server_context(certificate: str, key: str, *, checks_time: bool = True) -> s
 
 
 def renew(context: ssl.SSLContext, certificate: str, key: str, *, checks_time: bool = True) -> None:
-    """What the files hold now is presented to whoever connects from now on. Raises `TlsError`; then the former is."""
+    """Reload the certificate and the key for all new connections. Raises `TlsError`, and then the previous certificate
+    stays in use.
+    """
     server_context(certificate, key, checks_time=checks_time)
     context.load_cert_chain(certificate, key)
 
 
 def client_context(authority: str = "") -> ssl.SSLContext:
-    """Verifies chain and host name. `authority`: PEM file; empty: the system's. Raises `TlsError`.
+    """Return a TLS context for a client that verifies the chain and the host name.
 
-    From 3.13 on Python asks for extensions that plain openssl does not write (key usage, authority key identifier). Many sites have such
-    certificates, and nothing is gained by refusing them, so all versions accept the same ones."""
+    `authority` is a PEM file with the CA certificate. If it is empty, the system's CAs are used. Raises `TlsError`.
+
+    Since 3.13, Python requires extensions that plain openssl does not write (key usage, authority key identifier). Many
+    sites have certificates without them, and refusing those gains nothing, so the strict check is off and all versions
+    accept the same certificates.
+    """
     if authority:
         _readable(authority, "authority")
     try:
@@ -69,15 +79,18 @@ def client_context(authority: str = "") -> ssl.SSLContext:
 
 
 def trust_again(context: ssl.SSLContext, authority: str, error: BaseException) -> None:
-    """Read the authority's file again after a connection has failed: it may have been changed since it was read, for a renewed
-    certificate."""
+    """Reload the CA file if `error` is a certificate verification error. The file may have been updated for a renewed
+    certificate.
+    """
     if authority and isinstance(error, ssl.SSLCertVerificationError):
         with contextlib.suppress(OSError):
             context.load_verify_locations(authority)
 
 
 def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
-    """A sentence when the certificate is not valid now, or not for `soon_days` more; else empty. Raises `TlsError`."""
+    """Return a one-sentence problem if the certificate is not valid now or expires within `soon_days`, and ""
+    otherwise. Raises `TlsError`.
+    """
     from cryptography import x509
 
     _readable(certificate, "certificate")
@@ -101,7 +114,9 @@ def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
 
 
 def sentence(error: BaseException, place: str, *, authority: str = "server_ca") -> str:
-    """Why a connection to `place` failed, for people. `authority`: the setting that names who signed its certificate."""
+    """Return a message that explains why the connection to `origin` failed. `authority` is the name of the setting for
+    the CA file.
+    """
     if isinstance(error, ssl.SSLCertVerificationError):
         return (
             f"{place}: its certificate is not accepted: {error.verify_message.rstrip('.')}; "
@@ -116,6 +131,6 @@ def sentence(error: BaseException, place: str, *, authority: str = "server_ca") 
     if isinstance(error, OSError):
         said = (
             os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
-        )  # asyncio's own is longer
+        )  # asyncio's own message is longer
         return f"{place}: {said or error}"
     return f"{place}: {error}"

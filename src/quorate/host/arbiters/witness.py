@@ -1,8 +1,10 @@
-"""The third-party witness (`quorate-witness`) as an arbiter: this node writes its state to it all the time, and asks it for the
-grant of its side.
+"""Arbiter driver for the witness (`quorate-witness`), a service on a third machine.
 
-Options: see `model/arbiters.KIND_OPTIONS`. An answer is believed only if it is whole and about what was asked; all else is
-`SILENT` with the cause. What is written comes from this node's own manager, by its socket: a manager that hangs writes nothing.
+The node reports its state to the witness continuously, and asks it for the grant that lets its partition run resources.
+For the options, see `model/arbiters.KIND_OPTIONS`.
+
+A response is trusted only if it is complete and matches the question. Anything else gives `SILENT` with the cause. The
+reported state comes from the local manager's socket, so a node whose manager hangs reports nothing.
 """
 
 from __future__ import annotations
@@ -23,16 +25,16 @@ from quorate.model.messages import protocol
 
 REPORT_MS_DEFAULT = 1_000
 _OPTIONS = ("url", "server_ca", "token_file", "insecure", "report_ms")
-_SERVICES_EVERY = 3  # reports
+_SERVICES_EVERY = 3  # the active resources are recounted once in this many reports
 _LEAVING_SECONDS = 1.0
-_ACTIVE_CODES = frozenset({"0", "8", "190", "191"})
+_ACTIVE_CODES = frozenset({"0", "8", "190", "191"})  # OCF exit codes of an active resource
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What is written, without the node's own name and boot."""
+    """The state that a node reports to the witness, apart from its name and boot ID."""
 
     members: tuple[str, ...]
-    serves: int = 0
+    serves: int = 0  # the number of active resources
     faulty_links: int = 0
 
 
@@ -68,7 +70,7 @@ class Driver:
         self.begin()
 
     def begin(self) -> None:
-        """Writes this node's state from now on, where there is a loop to do it."""
+        """Start the periodic state reports, if an event loop is running."""
         with contextlib.suppress(RuntimeError):
             self._reporting = asyncio.get_running_loop().create_task(self._report())
 
@@ -87,7 +89,7 @@ class Driver:
             return _silent(question, str(error))
 
     async def close(self) -> None:
-        """The last word: this node leaves, so that it is not taken for lost."""
+        """Stop reporting, and notify the witness that this node is leaving, so that it is not considered lost."""
         if self._reporting is not None:
             self._reporting.cancel()
             with contextlib.suppress(asyncio.CancelledError):
@@ -122,7 +124,8 @@ class Driver:
         answer = await self._client.ask("POST", f"{self._path}/{what}", headers, body)
         if answer.status == 401:
             with contextlib.suppress(ValueError):
-                self._token = read_token(self._arbiter.options["token_file"])  # it may have been changed since
+                # the file may have changed since it was read
+                self._token = read_token(self._arbiter.options["token_file"])
         return answer
 
     def _read(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
@@ -156,7 +159,7 @@ class Driver:
 
 
 class ManagersFacts:
-    """What this node's manager says of itself, asked on its socket. None while it says nothing."""
+    """Collects `NodeFacts` from the local manager's socket."""
 
     def __init__(self, surroundings: Surroundings) -> None:
         self._socket = surroundings.run_dir / "manager.sock"
@@ -166,7 +169,7 @@ class ManagersFacts:
         self._count = 0
 
     async def look(self) -> NodeFacts | None:
-        """Ask the manager for the facts about this node. Raises OSError, ValueError."""
+        """Ask the manager for the facts about this node. Return None if it sends no status. Raises OSError, ValueError."""
         status = await ask_async(self._socket, protocol.StatusQuery(serial=1, cib=False))
         if not isinstance(status, protocol.StatusReply):
             return None
@@ -185,7 +188,10 @@ class ManagersFacts:
 
 
 def active_in(node_state: bytes) -> int:
-    """Resources of a node_state that run by their newest operation; fence devices do not count. Raises ValueError."""
+    """Count the resources in a `node_state` element that are active according to their latest operation.
+
+    Fence devices are not counted. Raises ValueError.
+    """
     try:
         root = etree.fromstring(node_state, etree.XMLParser(resolve_entities=False, no_network=True))
     except etree.XMLSyntaxError as error:

@@ -1,4 +1,8 @@
-"""One look at everything in detect.toml: all questions at once, each within its time; what could not be asked is told."""
+"""Runs one round of the split-brain detector's probes, on all nodes, services and virtual (floating) IPs in
+detect.toml.
+
+The probes run concurrently, each with its own timeout. A probe that could not be run is reported as a `ProbeFailure`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ from quorate.model.files.detector import WatchedService
 from quorate.model.files.keepalived import KeepalivedConf
 from quorate.model.patterns import lazy_pattern
 
-# Whether a service answers: a TCP connection, or an HTTP request with what its answer must be.
+# Service probes: a TCP connection, or an HTTP request with an expected response.
 
 
 ANSWER_BYTES_MAX = 64 * 1024
@@ -35,7 +39,9 @@ _PORTS = {"http": 80, "https": 443}
 
 
 async def service_answers(service: WatchedService, address: str, timeout_s: float) -> tuple[bool, str]:
-    """Whether it answers as it should, and in a few words why not. Raises ProbeError when it could not be asked."""
+    """Return whether the service responds as expected and, if not, a short reason. Raises ProbeError if the probe could
+    not be run.
+    """
     target = service.address or address
     if service.kind == "icmp":
         seen = (await echo.ask([target], timeout_s))[target]
@@ -90,7 +96,7 @@ async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, 
 
 
 async def _answer(exchange: h11.Connection, reader: asyncio.StreamReader, *, is_body_wanted: bool) -> tuple[int, bytes]:
-    """Status and the beginning of the body, as far as it came. Raises h11.RemoteProtocolError."""
+    """Return the status and as much of the start of the body as arrived. Raises h11.RemoteProtocolError."""
     status, body = 0, b""
     while len(body) < ANSWER_BYTES_MAX:
         try:
@@ -98,7 +104,7 @@ async def _answer(exchange: h11.Connection, reader: asyncio.StreamReader, *, is_
         except h11.RemoteProtocolError:
             if not status:
                 raise
-            break  # cut off in its body
+            break  # the body is truncated
         match event:
             case h11.NEED_DATA:
                 exchange.receive_data(await reader.read(_READ_BYTES))
@@ -121,18 +127,22 @@ _T = TypeVar("_T")
 
 
 class ProbeRound(msgspec.Struct, frozen=True, kw_only=True):
-    """What one round of probes has found. `mismatches`: of keepalived.conf files, which need no confirmation."""
+    """The result of one round of probes."""
 
     seen: Observation
+    # differences between the nodes' keepalived.conf files; these need no confirmation by further rounds
     mismatches: tuple[Judgement, ...]
 
 
 class Prober:
+    """Probes everything that the detector's configuration file lists."""
+
     def __init__(self, file: detector_file.DetectorFile) -> None:
         self._file = file
         self._timeout_s = file.timeout_ms / 1000
         self._programs = ProbePrograms()
-        self._macs: dict[str, frozenset[str]] = {}  # as last seen, so that a dead node's card is still known
+        # the last seen MAC addresses by node, so that a dead node's NIC is still recognized
+        self._macs: dict[str, frozenset[str]] = {}
 
     async def look(self) -> ProbeRound:
         failures: list[ProbeFailure] = []
@@ -144,7 +154,7 @@ class Prober:
         return ProbeRound(seen=observation, mismatches=mismatches.compare(configurations))
 
     def _addresses(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
-        """The floating addresses: those of the file, and those that keepalived's files name besides."""
+        """Return the virtual IPs: those in the detector's file, plus those that the keepalived configurations name."""
         found = {str(ip_address(each.address)): each for each in self._file.addresses}
         for address, primary in mismatches.primaries(configurations).items():
             found.setdefault(address, detector_file.Address(address=address, primary=primary))
@@ -223,7 +233,9 @@ class Prober:
     async def _said(
         self, node: detector_file.WatchedNode, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
     ) -> tuple[bool, dict[str, Truth], str | None, dict[str, Truth]]:
-        """What the node itself says: whether anything, which addresses it holds, who is DC, which locks it has."""
+        """Run the node's query commands. Return whether any succeeded, which addresses the node holds, its DC, and
+        which locks it holds.
+        """
         asked = [command for command in node.commands if command.what != "keepalived"]
         timeout_s = self._file.command_timeout_ms / 1000
         runs = await asyncio.gather(
@@ -266,7 +278,11 @@ class Prober:
         return AddressSeen(address=address, macs=macs, primary=floating.primary)
 
     def _interface_of_nodes(self) -> str:
-        """The interface by which the other nodes are reached, for an address that this machine holds itself. Raises ProbeError."""
+        """Return the interface that leads to the other nodes. It is used to probe an address that this machine holds
+        itself.
+
+        Raises ProbeError.
+        """
         for node in self._file.nodes:
             try:
                 way = interface.route_to(node.address)
@@ -300,17 +316,20 @@ class Prober:
 
 
 class _Macs(msgspec.Struct, frozen=True, kw_only=True):
-    macs: frozenset[str]
-    asked: bool
-    answered: bool
+    """The result of an ARP or Neighbour Discovery probe of a node."""
+
+    macs: frozenset[str]  # the node's MAC addresses: configured, just seen, or remembered
+    asked: bool  # whether a probe was sent
+    answered: bool  # whether the node responded
 
 
 def _says(node: detector_file.WatchedNode) -> bool:
-    """Whether it is known from the node itself which addresses it holds."""
+    """Return whether the node itself can tell which addresses it holds."""
     return echo.is_own(node.address) or any(command.what == "addresses" for command in node.commands)
 
 
 async def _or_told(asking: Awaitable[_T], subject: str, failures: list[ProbeFailure]) -> _T | None:
+    """Return the result of a probe. If it raises ProbeError, append that to `failures` and return None."""
     try:
         return await asking
     except ProbeError as error:
@@ -323,7 +342,7 @@ def _exit_told(node: str, command: detector_file.Command, code: int | None) -> P
 
 
 def addresses_in(text: str) -> frozenset[str]:
-    """What `ip address` prints, or addresses one on a line."""
+    """Parse IP addresses from the output of `ip address`, or from a text with one address per line."""
     found: set[str] = set()
     for word in [*_ADDRESS.findall(text), *(line.strip().partition("/")[0] for line in text.splitlines())]:
         try:
@@ -334,7 +353,7 @@ def addresses_in(text: str) -> frozenset[str]:
 
 
 def dc_in(text: str) -> str:
-    """The last word of the last line that has one; "" for nobody."""
+    """Return the DC's name, which is the last word of the last non-empty line, or "" if there is no DC."""
     for line in reversed(text.splitlines()):
         words = line.replace(",", " ").split()
         if words:
@@ -344,12 +363,14 @@ def dc_in(text: str) -> str:
 
 
 def read_keepalived(path: Path, node: str) -> KeepalivedConf:
-    """Read a keepalived.conf with what it includes. Raises ProbeError."""
+    """Read a keepalived.conf and the files that it includes. Raises ProbeError."""
     return keepalived_conf.parse(_text_of(path), node, file=str(path), include=_included)
 
 
 def _included(pattern: str, file: str) -> list[tuple[str, str]]:
-    """A relative pattern begins in the directory of the file that has it."""
+    """Return (path, text) for each file that matches an include pattern. A relative pattern starts in the directory of
+    the including file.
+    """
     directory = Path(file).parent
     found = [directory / name for name in sorted(glob(pattern, root_dir=directory))]
     return [(str(path), _text_of(path)) for path in found if path.is_file()]

@@ -1,4 +1,6 @@
-"""Programs that the detector runs: to ask a node, or to tell an alarm. Without a shell, within a time, output bounded."""
+"""Runs the split-brain detector's external programs, which query a node or raise an alarm: without a shell, with a
+timeout and bounded output.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +17,15 @@ AT_ONCE_MAX = 16
 
 
 class ProbePrograms:
-    """Runs programs, at most AT_ONCE_MAX at a time; the others wait for their turn."""
+    """Runs at most CONCURRENT_MAX programs at a time. Further ones wait."""
 
     def __init__(self) -> None:
         self._turns = asyncio.Semaphore(AT_ONCE_MAX)
 
     async def run(self, argv: Sequence[str], timeout_s: float, more: Mapping[str, str] | None = None) -> Exit:
-        """Run a program, and return how it has ended. Raises ProbeError when it could not be executed, or did not end in time."""
+        """Run a program and return its exit status and output. Raises ProbeError if it could not be executed or timed
+        out.
+        """
         path = shutil.which(argv[0])
         if path is None:
             raise ProbeError(f"{argv[0]}: there is no such program; install it or name its path")

@@ -1,4 +1,6 @@
-"""What was found, as text, JSON, one line for monitoring plugins, and Prometheus metrics."""
+"""Formats the split-brain detector's findings as text, as JSON, as a monitoring plugin's status line, or as Prometheus
+metrics.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +28,7 @@ _FIRST_MAX = 3
 
 
 def text(findings: Sequence[Judgement], seen: Observation) -> str:
+    """Format the findings, the addresses and the nodes as text for people."""
     lines = [WORDS[worst(findings)]]
     for finding in findings:
         remedy = f"; {in_words(finding.remedy)}" if finding.remedy else ""
@@ -83,7 +86,7 @@ def as_json(findings: Sequence[Judgement], seen: Observation) -> str:
 
 
 def plugin(findings: Sequence[Judgement], seen: Observation) -> str:
-    """One line and figures, as monitoring plugins print them."""
+    """Format one status line with performance data, as monitoring plugins print it."""
     state = worst(findings)
     named = [f"{finding.code}: {in_words(finding.what)}" for finding in findings if finding.state == state][:_FIRST_MAX]
     said = "; ".join(named).replace("|", "/") or WORDS[state]
@@ -95,7 +98,7 @@ def plugin(findings: Sequence[Judgement], seen: Observation) -> str:
 
 
 def metrics(findings: Sequence[Judgement], seen: Observation, wall_s: int) -> str:
-    """The findings as metrics in Prometheus' text format."""
+    """Format the findings as metrics in Prometheus' text format."""
     lines: list[str] = []
 
     def metric(name: str, what: str, values: Sequence[tuple[dict[str, str], str]]) -> None:

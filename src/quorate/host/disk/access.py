@@ -1,8 +1,11 @@
-"""Reading and writing a quorum disk: past all caches, in a thread of its own, one operation at a time.
+"""Reads and writes a quorum disk: bypassing all caches, in a dedicated thread, one operation at a time.
 
-A disk that hangs holds its thread and nothing else; what it was asked for comes back whenever it does, and nothing else is
-asked of it meanwhile. Block devices and files are opened with O_DIRECT and O_DSYNC; a file on a file system that knows no
-O_DIRECT lives on this machine alone, so that its cache is everybody's.
+The disk has a header and one slot per node. A slot holds two copies of the node's record, and a block for a poison pill
+(`Letter`) that tells the node to self-fence.
+
+A hanging disk blocks only its own thread. The pending operation completes whenever the disk responds, and no other is
+issued until then. Block devices and files are opened with O_DIRECT and O_DSYNC. A file on a file system without
+O_DIRECT support is local to this machine, so all its users share the same cache.
 """
 
 from __future__ import annotations
@@ -27,21 +30,23 @@ from quorate.host import ioctl
 _BLKSSZGET, _BLKPBSZGET = ioctl.request(0x12, 104), ioctl.request(0x12, 123)  # linux/fs.h
 BUFFER_BYTES = 1024 * 1024  # more than a quorum disk needs
 
-_FAILURES_MAX = 4  # in a row; then the device is opened anew
+_FAILURES_MAX = 4  # after this many consecutive failures, the device is reopened
 
 
 class DiskError(Exception):
-    """The disk cannot be used: one sentence that names it, with the remedy."""
+    """The disk cannot be used. The message is one sentence that names the disk and the remedy."""
 
 
 class DiskFile:
-    """An open quorum disk, or what shall become one. Raises DiskError for what cannot be opened, OSError for what cannot
-    be read or written."""
+    """An open device or file that is, or will become, a quorum disk.
+
+    Raises DiskError if it cannot be opened, and OSError if it cannot be read or written.
+    """
 
     def __init__(self, path: Path, *, writable: bool = True) -> None:
         self.path = path
         self._descriptor = _open(path, writable)
-        self._memory = mmap.mmap(-1, BUFFER_BYTES)  # aligned as O_DIRECT wants it
+        self._memory = mmap.mmap(-1, BUFFER_BYTES)  # page-aligned, as O_DIRECT requires
         self._view = memoryview(self._memory)
 
     def close(self) -> None:
@@ -58,7 +63,9 @@ class DiskFile:
         return stat.S_ISBLK(os.fstat(self._descriptor).st_mode)
 
     def sector_bytes(self) -> tuple[int, int]:
-        """The logical and the physical sector size of a device; for a file, what its file system reads and writes whole."""
+        """Return the logical and the physical sector size of a device. For a file, return the units that file systems
+        read and write whole.
+        """
         if not self.is_device:
             return 512, 4096
         found = [
@@ -68,7 +75,7 @@ class DiskFile:
         return found[0], found[1]
 
     def read(self, offset: int, count: int) -> bytes:
-        """Read as many bytes as there are, up to `count`. `offset` and `count` are multiples of a block."""
+        """Read up to `count` bytes. `offset` and `count` must be multiples of the block size."""
         done = os.preadv(self._descriptor, [self._view[:count]], offset)
         return bytes(self._view[:done])
 
@@ -98,15 +105,19 @@ def _open(path: Path, writable: bool) -> int:
 
 
 class QuorumDisk:
-    """A disk with a header that is this cluster's. `keys`: the cluster's, the oldest first; they may be replaced at any time. All
-    methods run in the disk's thread."""
+    """A quorum disk whose header belongs to this cluster. All methods run in the disk's thread.
+
+    `keys` are the cluster's keys, oldest first. They may be replaced at any time.
+    """
 
     def __init__(self, file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> None:
         self.file = file
         self.header = header
         self.keys = keys
-        self._failures = 0  # in a row
-        self._sealed_for = keys[:1]  # with one key it is not known whether a change is under way
+        self._failures = 0  # consecutive failures
+        # the keys with which the header is assumed to be sealed; with a single key it is unknown whether a key rotation
+        # is in progress
+        self._sealed_for = keys[:1]
 
     def write_record(self, slot: int, copy: int, record: Record) -> None:
         with self._device() as file:
@@ -119,7 +130,10 @@ class QuorumDisk:
             )
 
     def read_records(self) -> tuple[Record | Fault, ...]:
-        """Read every slot in use, in one operation. The header is read with them: whoever has had a slot added may hold the lease."""
+        """Read all slots in use, in one operation.
+
+        The header is read too, because a node whose slot was added in the meantime may hold the lease.
+        """
         block, nodes = self.header.block_bytes, self.header.nodes
         with self._device() as file:
             data = file.read(0, form.record_at(block, len(nodes), 0))
@@ -138,6 +152,7 @@ class QuorumDisk:
 
     @contextlib.contextmanager
     def _device(self) -> Iterator[DiskFile]:
+        """Yield the device and count failed operations. Reopen the device first if too many have failed in a row."""
         if self._failures >= _FAILURES_MAX:
             self._open_again()
         self._failures += 1
@@ -145,8 +160,9 @@ class QuorumDisk:
         self._failures = 0
 
     def _open_again(self) -> None:
-        """Open the disk again by its path: to the kernel a device that was removed and has come back is another one, and the former fails
-        for ever."""
+        """Reopen the disk by its path. The kernel treats a device that was removed and has returned as a new one, and
+        the old descriptor fails forever.
+        """
         fresh = DiskFile(self.file.path)
         try:
             header = form.read_again(fresh.read(0, 8192), self.header)
@@ -161,18 +177,23 @@ class QuorumDisk:
         former.close()
 
     def read_letter(self, slot: int) -> Letter | Fault | None:
+        """Read the poison pill in a slot. Return None if there is none."""
         block = self.header.block_bytes
         return form.read_letter(self.file.read(form.letter_at(block, slot), block), slot, self.header)
 
     def write_letter(self, slot: int, letter: Letter) -> None:
+        """Write a poison pill to a slot."""
         self.file.write(form.letter_at(self.header.block_bytes, slot), form.encode_letter(letter, slot, self.header))
 
     def read_all(self, slot: int) -> tuple[tuple[Record | Fault, ...], Letter | Fault | None]:
+        """Return the records of all slots, and the poison pill in `slot`."""
         return self.read_records(), self.read_letter(slot)
 
 
 def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bool = True) -> QuorumDisk:
-    """Open a quorum disk, and read its header. Raises DiskError, one sentence, for a disk that is not this cluster's, or none at all."""
+    """Open a quorum disk and read its header. Raises DiskError if it is not a quorum disk or belongs to another
+    cluster.
+    """
     file = DiskFile(path, writable=writable)
     try:
         header = form.read_header(file.read(0, 8192), cluster, keys, file.size)
@@ -194,15 +215,20 @@ def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bo
 
 
 def write_header(file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> None:
-    """Write both copies of the header, with the oldest and the newest key. So while the key is being changed, nodes that have one of the
-    two can open the disk."""
-    for copy, key in ((1, keys[-1]), (0, keys[0])):  # the first copy last: it is what makes the disk one
+    """Write the two copies of the header, one with the oldest key and one with the newest.
+
+    During a key rotation, a node with either key can therefore open the disk.
+    """
+    for copy, key in ((1, keys[-1]), (0, keys[0])):  # copy 0 last: it is what marks the device as a quorum disk
         file.write(form.header_at(header.block_bytes, copy), form.encode_header(header, key))
 
 
 class DiskThread:
-    """Carries jobs out one after the other; `outcomes` gives (key, result or exception) of those that are done, and
-    `readable` wakes who waits for them. Daemonic: a disk that hangs does not hold the process that ends."""
+    """A thread that executes disk jobs one after another.
+
+    `outcomes` returns (key, result or exception) for the finished jobs, and the socket `readable` becomes readable when
+    there are any. It is a daemon thread, so a hanging disk does not keep the process from exiting.
+    """
 
     def __init__(self, name: str) -> None:
         self._jobs: queue.SimpleQueue[tuple[int, Callable[[], object]] | None] = queue.SimpleQueue()
@@ -221,14 +247,14 @@ class DiskThread:
             while self.readable.recv(4096):
                 pass
         except BlockingIOError:
-            pass  # that was all of it
+            pass  # the socket is drained
         found = []
         while not self._outcomes.empty():
             found.append(self._outcomes.get())
         return found
 
     def close(self, patience_s: float = 1.0) -> None:
-        """End the thread, and wait for it, but not for ever: the thread of a disk that hangs is left behind."""
+        """Stop the thread and wait for at most `timeout_s`. A thread that hangs on the disk is abandoned."""
         self._jobs.put(None)
         self._thread.join(patience_s)
         if not self._thread.is_alive():
@@ -246,6 +272,6 @@ class DiskThread:
             try:
                 self._waker.send(b".")
             except BlockingIOError:
-                pass  # there is enough to wake for
+                pass  # enough wake-ups are already queued
             except OSError:
-                return  # nobody is there any more
+                return  # the reader has closed its end

@@ -1,8 +1,9 @@
-"""Quorum disks that the cluster is about to use: this node's supervisor serves them before the settings that bring them hold.
+"""The list of quorum disks that a pending settings change adds. The supervisor serves them before the new settings take
+effect.
 
-While a change is not over, the next settings need the disk's vote. If a node is lost in that moment, only the disk can give the others
-their quorum. The manager notes a disk here when it asks it in vain. The supervisor starts a process for it, and forgets it when the
-settings hold.
+Until the change is complete, the new settings already need the disk's vote. If a node is lost at that moment, only the
+disk can give the remaining nodes quorum. The manager records a disk here when a question to it finds no disk process.
+The supervisor then starts one, and clears the list when the settings are in effect.
 """
 
 from __future__ import annotations
@@ -24,15 +25,15 @@ def place_of(run_dir: Path) -> Path:
 
 
 def noted(run_dir: Path) -> tuple[Arbiter, ...]:
-    """The quorum disks that are being added, under the names by which they are asked until then (`COMING`)."""
+    """Return the quorum disks that are being added. They have temporary names, with the suffix `COMING`."""
     try:
         return decoded(_DECODER, place_of(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
-        return ()  # there are none, or they are noted anew with the next question
+        return ()  # there are none, or the next question records them again
 
 
 def note(run_dir: Path, arbiter: Arbiter) -> None:
-    """Note a quorum disk that is being added. Raises OSError."""
+    """Record a quorum disk that is being added. Raises OSError."""
     known = noted(run_dir)
     if arbiter not in known:
         others = tuple(each for each in known if each.name != arbiter.name)

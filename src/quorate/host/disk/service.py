@@ -1,18 +1,21 @@
-"""The disk process of a node, one for each arbiter of kind "disk": it alone writes this node's slot.
+"""A node's disk process, one per arbiter of kind "disk". It is the only writer of this node's slot on the quorum disk.
 
-It beats on the disk (`core/arbitration/disk`), answers the manager's questions on a socket, obeys letters (it ends the node
-itself, whatever the manager does), and stamps shared memory while it is content, for the watchdog. A process of its own,
-because a thread that hangs in the disk holds its process even against SIGKILL, and the manager must be able to start anew.
+It writes the disk heartbeat (`core/arbitration/disk`) and answers the manager's questions on a socket. On a poison pill
+(`Letter`) it self-fences the node, whatever the manager does. While it is healthy, it updates a liveness timestamp
+(`stamp`) in shared memory for the watchdog. It is a separate process because a thread that hangs in disk I/O keeps its
+process alive even after SIGKILL, and the manager must be able to restart.
 
-Loop: one select over the disk thread, the socket and the next alarm; every step of the machine runs here. What the disk
-does not answer stays under way; the loop goes on, and so does the stamp where content allows it.
+The main loop polls the disk thread, the sockets and the next timer, and runs every step of the state machine. An
+operation that the disk does not answer stays in flight. The loop continues, and so do the liveness updates as long as
+the state machine counts as healthy.
 
-One process at a time writes to a disk: who comes next waits for the end of the one before, which may have another name (`coming`) and
-another path to the same disk. A question about another device than its own is not answered: the node may have other settings already, and
-this process its former ones.
+Only one process of a node writes to a disk at a time. A new one waits until its predecessor has exited; the predecessor
+may have another arbiter name (for a disk that was being added) and another path to the same disk. A question about a
+different device gets no verdict, because the node may already have new settings while this process still has the old
+ones.
 
-The keys are read again when the key file changes, and the disk's header is then sealed for them: a change of the cluster's key
-asks nobody to think of the disk.
+When the key file changes, the keys are reloaded and the disk's header is sealed with them, so a key rotation needs no
+extra step for the disk.
 """
 
 from __future__ import annotations
@@ -58,8 +61,8 @@ _OPEN_AGAIN_NS = SECOND
 _ALONE_AGAIN_NS = 100 * MILLISECOND
 _STAMP_NS = disk_timing.STAMP_MS * MILLISECOND
 _QUESTION = msgspec.msgpack.Decoder(Question)
-_OPENED, _ENDED = -1, -2  # keys of jobs of this process's own
-_STACK_BYTES = 512 * 1024  # of a thread: all of it is locked in memory
+_OPENED, _ENDED = -1, -2  # keys of the disk-thread jobs that do not come from the state machine
+_STACK_BYTES = 512 * 1024  # stack size per thread; all of it is locked in memory
 
 
 def socket_of(run_dir: Path, arbiter: str) -> Path:
@@ -67,25 +70,30 @@ def socket_of(run_dir: Path, arbiter: str) -> Path:
 
 
 def stamp_of(run_dir: Path, arbiter: str) -> Path:
+    """Return the path of the file with the disk process's liveness timestamp."""
     return run_dir / f"disk-{arbiter}.stamp"
 
 
 def lock_of(run_dir: Path, header: disk_format.Header) -> Path:
-    """Who writes to this disk from this node holds this file, whatever the path to the disk."""
+    """Return the path of the lock file that this node's writer to the disk holds. It depends on the disk's ID, not on
+    its device path.
+    """
     return run_dir / f"disk-{header.disk.hex()}.lock"
 
 
 def disk_keys(path: Path) -> tuple[bytes, ...]:
-    """The keys of the disk, derived from the key file's keys, the oldest first. Raises AuthKeyError."""
+    """Return the disk's keys, derived from those in the key file, oldest first. Raises AuthKeyError."""
     return tuple(disk_format.derive_key(key.secret) for key in reversed(keys.load_keys(path)))
 
 
 class DiskService:
-    """The process that reads and writes one quorum disk. `turn` is one round of the loop; `run` goes round until told to stop."""
+    """The process that reads and writes one quorum disk. `turn` runs one iteration of the loop, and `run` loops until
+    `stopped` is set.
+    """
 
     def __init__(self, chosen: settings.Settings, where: places.Places, arbiter: Arbiter, log: Log) -> None:
         for part in ("disk", "flaws"):
-            table(LANGUAGES[0], part)  # when a disk hangs, no file can be read
+            table(LANGUAGES[0], part)  # load the message tables now: while a disk hangs, no file can be read
         self._settings = chosen
         self._arbiter = arbiter
         self._log = log
@@ -96,7 +104,7 @@ class DiskService:
         self._keys_seen = self._key_file.stat().st_mtime_ns
         self._boot = disk_format.boot_digest(clock.boot_id())
         self._run_dir = where.run
-        self._lock = -1  # from the moment in which this process may write
+        self._lock = -1  # descriptor of the lock file, once this process may write
         self._thread = DiskThread(f"disk-{arbiter.name}")
         self._disk: QuorumDisk | None = None
         self._machine: disk.DiskNode | None = None
@@ -112,7 +120,8 @@ class DiskService:
         self._listener = sockets.listen(socket_of(where.run, arbiter.name), backlog=CLIENTS_MAX)
         self._clients: dict[int, tuple[socket.socket, frames.FrameReader]] = {}
         self._deadlines = Deadlines()
-        self._asked: dict[int, int] = {}  # number of a question -> the connection that waits
+        # question number -> descriptor of the connection that waits for the answer
+        self._asked: dict[int, int] = {}
         self._number = 0
         self._poll = select.poll()
         for file in (self._thread.readable, self._listener):
@@ -136,6 +145,7 @@ class DiskService:
         return self._machine
 
     def turn(self) -> None:
+        """Run one iteration of the main loop."""
         now = clock.now()
         self._open(now)
         opens_at = None if self._disk is not None or self._opening else self._open_at
@@ -146,7 +156,7 @@ class DiskService:
         if self._listener.fileno() in ready:
             self._accept()
         for number in sorted(ready & self._clients.keys()):
-            if number in self._clients:  # else an answer has found it gone in this very turn
+            if number in self._clients:  # otherwise a reply in this same iteration found it disconnected
                 self._receive(number)
         now = clock.now()
         while (name := self._timers.pop_due(now)) is not None:
@@ -161,6 +171,7 @@ class DiskService:
         self._thread.put(_OPENED, lambda: open_disk(self._device, self._settings.cluster, self._keys))
 
     def _take_turn(self, header: disk_format.Header) -> bool:
+        """Try to become this node's only writer to the disk. Return False if the previous process still holds the lock."""
         path = lock_of(self._run_dir, header)
         lock = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         try:
@@ -205,7 +216,8 @@ class DiskService:
                 boot=self._boot,
                 names=tuple((name_of(node) or f"node {node}") if node else "" for node in opened.header.nodes),
                 interval_ms=times.interval_ms,
-                timeout_ms=max(50, times.timeout_ms * 9 // 10),  # the answer must still reach the manager
+                # leave time for the answer to reach the manager
+                timeout_ms=max(50, times.timeout_ms * 9 // 10),
                 watch_ms=times.watch_ms,
                 drift_ppm=times.drift_ppm,
                 watchdog_ms=times.watchdog_ms,
@@ -235,6 +247,7 @@ class DiskService:
         self._give(disk.DiskDone(key=key, error=error, slots=slots, letter=letter))
 
     def _give(self, event: disk.Event) -> None:
+        """Pass an event to the state machine, and execute the resulting effects."""
         if self._machine is None:
             return
         for effect in self._machine.handle(event, clock.now()):
@@ -259,18 +272,22 @@ class DiskService:
                 self._end(effect)
 
     def _end(self, effect: disk.EndNode) -> None:
-        """End this node, in a thread: a command may take its time, and the others shall see that this node is still there."""
+        """Self-fence this node, in a thread. The command may be slow, and meanwhile the heartbeat must show the others
+        that the node is still up.
+        """
         at_once(lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause}))
 
         def end() -> None:
             end_node(effect.how, self._settings.self_fence_command, self._log)
-            time.sleep(COMMAND_MS / 1000)  # a power switch that was told may need a moment
+            time.sleep(COMMAND_MS / 1000)  # a fence device may need a moment after it has accepted the command
             self._thread.put(_ENDED, lambda: None)
 
         threading.Thread(target=end, name="end", daemon=True).start()
 
     def _stand(self, now: int) -> None:
-        """What the manager says, as it stands in shared memory; and this process's own stamp."""
+        """Do the periodic work: drop stalled clients, reload the keys, read the manager's status, and update the
+        liveness timestamp if healthy.
+        """
         self._stamp_at = now + _STAMP_NS
         for number in self._deadlines.late(now):
             self._hang_up(number)
@@ -285,6 +302,7 @@ class DiskService:
             self._stamp.stamp(now)
 
     def _standing(self, now: int) -> disk.ManagerWord:
+        """Return the manager's membership view and the watchdog's state, as both are published in shared memory."""
         read = self._manager.read_all()
         if read is None:
             return disk.ManagerWord()
@@ -303,6 +321,7 @@ class DiskService:
         )
 
     def _read_keys(self) -> None:
+        """Reload the keys if the key file has changed."""
         try:
             changed = self._key_file.stat().st_mtime_ns
             if changed == self._keys_seen:
@@ -313,13 +332,14 @@ class DiskService:
             self._log.write("error", "keys-refused", {"error": str(error)})
             return
         if self._disk is not None and {*self._keys} & {*self._disk.keys}:
-            self._disk.keys = self._keys  # with another cluster's key file the others would be shut out
+            # only if a key is shared: another cluster's key file would lock out the other nodes
+            self._disk.keys = self._keys
 
     def _accept(self) -> None:
         try:
             connection, _ = self._listener.accept()
         except OSError:
-            return  # it has gone again
+            return  # the client has already disconnected
         connection.setblocking(False)
         if len(self._clients) >= CLIENTS_MAX or not is_allowed(QUORUM_DISK, connection, Question.__name__):
             connection.close()
@@ -368,7 +388,7 @@ class DiskService:
         try:
             self._clients[number][0].sendall(frames.frame(msgspec.msgpack.encode(answer)))
         except OSError:
-            self._hang_up(number)  # whoever asked has gone, or does not read
+            self._hang_up(number)  # the client has disconnected or does not read
 
     def _hang_up(self, number: int) -> None:
         connection, _ = self._clients.pop(number)
@@ -379,7 +399,10 @@ class DiskService:
 
 
 def arbiter_of(chosen: settings.Settings, name: str) -> Arbiter:
-    """The quorum disk with this name. Raises PlaceError when the settings have no such disk, and none is coming."""
+    """Return the quorum disk with this name, or the first one if `name` is empty.
+
+    Raises PlaceError if no such disk is configured or being added.
+    """
     to_come = coming.noted(places.places(chosen).run) if name.endswith(COMING) else ()
     for arbiter in (*chosen.arbiters, *to_come):
         if arbiter.kind == "disk" and name in ("", arbiter.name):
@@ -389,6 +412,7 @@ def arbiter_of(chosen: settings.Settings, name: str) -> Arbiter:
 
 
 def run(chosen: settings.Settings, name: str) -> int:
+    """Run the disk process for the arbiter `name`, and return its exit code."""
     where = places.places(chosen)
     log = Log(chosen.node, f"disk-{name}", chosen.log_file)
     threading.stack_size(_STACK_BYTES)
@@ -415,7 +439,7 @@ def run(chosen: settings.Settings, name: str) -> int:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    import argparse  # the supervisor has this module, too, and never asks for arguments
+    import argparse  # imported late: the supervisor also imports this module, and never parses arguments
 
     parser = argparse.ArgumentParser(prog="quorate-disk", description="The process of one quorum disk.")
     parser.add_argument("--config", help="quorate.toml of the node")

@@ -1,8 +1,8 @@
-"""Making a quorum disk, and changing what its header says: `quorate disk init`.
+"""Creates a quorum disk and changes its slots, for `quorate disk init`.
 
-What is refused without `force`: a device whose first MiB is not empty (file systems begin as late as at 64 KiB), so another
-cluster's disk, too. What is refused always: a device that is in use (mounted), one that is being written, perhaps by another
-machine, and one that is too small.
+Without `force`, a device is refused unless its first MiB is empty (a file system may start as late as 64 KiB). This
+includes another cluster's quorum disk. A device is always refused if it is in use (mounted), is being written (perhaps
+by another machine), or is too small.
 """
 
 from __future__ import annotations
@@ -22,14 +22,16 @@ from quorate.host import clock
 
 from .access import BUFFER_BYTES, DiskError, DiskFile, QuorumDisk, open_disk, write_header
 
-_LOOK_SECONDS = 1.5  # between two looks at the slots: a living node writes in between, or else in so many of its beats:
+# Two samples of the slots are taken this far apart, or `_SAMPLE_HEARTBEATS` heartbeat intervals if that is longer. A
+# live node writes in between.
+_LOOK_SECONDS = 1.5
 _LOOK_BEATS = 3
-_FOREIGN_LOOK_SECONDS = 6.0  # as long as the slowest beat that settings allow, and more
-_BASE_TERM_SHIFT = 20  # terms of a disk made later are above those of any made before
+_FOREIGN_LOOK_SECONDS = 6.0  # longer than the slowest heartbeat that the settings allow
+_BASE_TERM_SHIFT = 20  # so that the terms of a new disk exceed those of any earlier disk
 
 
 def living_slots(disk: QuorumDisk, pause: Callable[[float], None] = time.sleep) -> list[int]:
-    """Slots that are written now, readable or not."""
+    """Return the slots that are currently being written, whether or not their content is valid."""
     beats_ms = [record.interval_ms for record in disk.read_records() if isinstance(record, Record)]
     before = disk.file.read(0, BUFFER_BYTES)
     pause(max(_LOOK_SECONDS, _LOOK_BEATS * max(beats_ms, default=0) / 1000))
@@ -50,7 +52,7 @@ def make_disk(
     force: bool = False,
     pause: Callable[[float], None] = time.sleep,
 ) -> Header:
-    """Make a quorum disk on a device. Raises DiskError. `keys`: those of the cluster, the oldest first."""
+    """Create a quorum disk on a device. `keys` are the cluster's keys, oldest first. Raises DiskError."""
     _refuse_busy(path)
     file = DiskFile(path)
     try:
@@ -83,8 +85,9 @@ def make_disk(
 
 
 def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[bytes, ...]) -> list[int]:
-    """Slots for the nodes that have none. The others go on, and see the new ones at their next beat. Returns the ids that were
-    added."""
+    """Add slots for the nodes that have none, and return their IDs. Running nodes continue, and see the new slots at
+    their next heartbeat.
+    """
     disk = open_disk(path, cluster, keys)
     with _closing(disk):
         missing = [node for node in nodes if node not in disk.header.nodes]
@@ -100,7 +103,7 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
 def renew_slot(
     path: Path, cluster: str, node: int, keys: tuple[bytes, ...], pause: Callable[[float], None] = time.sleep
 ) -> None:
-    """A damaged slot made anew. What its node had promised there is forgotten, so it must be off."""
+    """Reinitialize a damaged slot. This erases the promises that its node recorded there, so the node must be off."""
     disk = open_disk(path, cluster, keys)
     with _closing(disk):
         slot = disk.header.slot_of(node)
@@ -124,7 +127,7 @@ class _closing:
 
 
 def _refuse_busy(path: Path) -> None:
-    """A block device that is mounted, or part of something, says so to who asks for it alone."""
+    """Refuse a block device that is mounted or part of a volume. An exclusive open detects both."""
     if not path.is_block_device():
         return
     try:
@@ -138,6 +141,7 @@ def _refuse_busy(path: Path) -> None:
 def _refuse_foreign(
     file: DiskFile, path: Path, cluster: str, keys: tuple[bytes, ...], force: bool, pause: Callable[[float], None]
 ) -> None:
+    """Refuse a device that holds data, unless `force` is set. Even then, refuse it if something is writing to it."""
     before = file.read(0, BUFFER_BYTES)
     if not any(before):
         return

@@ -1,1 +1,3 @@
-"""The engine process: heartbeats and messages between the nodes, by our own engine or by Corosync."""
+"""The engine process, which exchanges heartbeats and messages between the nodes, using either quorate's own engine or
+Corosync.
+"""

@@ -1,8 +1,8 @@
-"""Whether this node's own heartbeat cards can send, as far as the interfaces know it.
+"""Checks whether this node's heartbeat NICs can send, according to the state of the interfaces.
 
-Decided here: how a link's card is found (by this node's address) and when it is looked at: twice a second, and when the kernel tells
-that an interface has changed. A card that is switched off, has no carrier or has lost its address is told as a fault of its link:
-the engine's diagnosis names the card, and the fencer knows that this node may be the one that is cut off.
+A link's NIC is found by this node's address on the link. It is polled twice a second, and whenever the kernel reports
+an interface change. A NIC that is down, has no carrier or has lost its address is reported as a fault of its link. The
+engine's diagnosis then names the NIC, and the fencer knows that this node may be the isolated one.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from quorate.host.probes.interface import card_of, state_of
 from quorate.model.ids import MILLISECOND
 
 LOOK_NS = 500 * MILLISECOND
-LOOK_AGAIN_NS = 10 * MILLISECOND  # however often interfaces change
+LOOK_AGAIN_NS = 10 * MILLISECOND  # minimum time between polls, however often interfaces change
 _GROUPS = 0x1 | 0x10 | 0x100  # linux/rtnetlink.h: RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
 _NEWS_MAX = 65_536
 _READS_MAX = 64
@@ -29,8 +29,7 @@ class AddressedLink(Protocol):
 
 
 class Carriers:
-    """Watches whether the network cards of the links can send. `faults(now)`: (link, cause) of those whose card cannot send, at most twice
-    a second unless `changed`; else nothing. `turns()`: (link, whether its card has a carrier) where that is new."""
+    """Watches whether the NICs of the links can send."""
 
     def __init__(self, links: Iterable[AddressedLink]) -> None:
         self._links = tuple(link for link in links if link.own_address())
@@ -39,10 +38,15 @@ class Carriers:
         self._turns: list[tuple[str, bool]] = []
 
     def changed(self, now: int) -> None:
-        """Note that some interface has changed, so that the cards are looked at soon."""
+        """Bring the next poll forward, because some interface has changed."""
         self._look_at = min(self._look_at, max(now, self._look_at - LOOK_NS + LOOK_AGAIN_NS))
 
     def faults(self, now: int) -> tuple[tuple[str, str], ...]:
+        """Return (link, cause) for each link whose NIC cannot send.
+
+        The NICs are polled at most twice a second, or sooner after a call of `changed`. Between polls the result is
+        empty.
+        """
         if now < self._look_at or not self._links:
             return ()
         self._look_at = now + LOOK_NS
@@ -57,17 +61,18 @@ class Carriers:
         return tuple(found)
 
     def turns(self) -> list[tuple[str, bool]]:
+        """Return (link, has carrier) for each carrier change since the last call."""
         turns, self._turns = self._turns, []
         return turns
 
 
 def fault_of(own: str) -> str:
-    """Why the card with this address cannot send; empty: it can, or that is not known."""
+    """Return why the NIC with this address cannot send, or "" if it can or its state is unknown."""
     return _look(own)[0]
 
 
 def _look(own: str) -> tuple[str, bool]:
-    """The fault of an address's card, as `fault_of` gives it, and whether that is for want of a carrier."""
+    """Return the NIC's fault as `fault_of` does, and whether the fault is a missing carrier."""
     try:
         card = card_of(own)
         state = state_of(card) if card else None
@@ -81,7 +86,10 @@ def _look(own: str) -> tuple[str, bool]:
 
 
 def interface_news() -> socket.socket | None:
-    """Readable whenever an interface of this machine or its address changes. None: the kernel tells nothing; it is asked twice a second."""
+    """Return a netlink socket that becomes readable whenever a local interface or address changes.
+
+    Return None if the kernel does not allow the subscription. Only the regular polling remains then.
+    """
     news = socket.socket(
         socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
     )
@@ -94,11 +102,11 @@ def interface_news() -> socket.socket | None:
 
 
 def read_news(news: socket.socket) -> None:
-    """What it says does not matter, nor that some of it was lost."""
+    """Discard the pending netlink messages. Neither their content nor their loss matters."""
     for _ in range(_READS_MAX):
         try:
             news.recv(_NEWS_MAX)
         except BlockingIOError:
             return
         except OSError:
-            continue  # ENOBUFS: more than fitted
+            continue  # ENOBUFS: the receive buffer overflowed

@@ -1,11 +1,13 @@
-"""The engine process on Corosync: handles, timers and the manager's socket around `core/corosync`'s CorosyncGroup.
+"""The engine process for Corosync: library handles, timers and the manager's socket around the state machine
+`CorosyncGroup` (`core/corosync`).
 
-The manager sees no difference: the same socket, the same values as with the embedded engine. This process is light, so
-it drains Corosync always (a client that does not makes Corosync grow without bound); what the manager does not read
-stays here, up to a bound, then the manager counts as gone.
+The engine gives the manager membership and ordered messages. The manager uses the same socket and the same values as
+with the embedded engine. This process is lightweight and always drains Corosync, because a client that does not makes
+Corosync grow without bound. Whatever the manager does not read is buffered here up to a limit, beyond which the manager
+counts as gone.
 
-Corosync itself is another program (see `corosync_process`). While it is not there this process waits for it; when it
-dies all handles are made anew, and the manager is told at once that it has no engine.
+Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
+it dies, the manager is notified at once that it has no engine, and all handles are recreated.
 """
 
 from __future__ import annotations
@@ -55,22 +57,22 @@ GROUP_PREFIX = "quorate/"
 _DISPATCH_MAX = 256
 _FIND_NS = 50 * MILLISECOND
 _LINKS_NS = SECOND
-_TURNS_MAX = 10_000  # multicasts in one turn
-_UNSAFE_NS = SECOND  # until a Corosync that must not be used is looked at again
-_PEER_WAIT_NS = 30 * SECOND  # then it is said, once, which node has not come
-_FIRST_WAIT_NS = 15 * SECOND  # then it is said that Corosync does not answer
-STACK_BYTES = 256 * 1024  # of the thread that changes Corosync: all memory of this process is locked
+_TURNS_MAX = 10_000  # limit on multicasts per loop iteration
+_UNSAFE_NS = SECOND  # time until a Corosync with unsafe settings is checked again
+_PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
+_FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
+STACK_BYTES = 256 * 1024  # of the thread that reconfigures Corosync; all memory of this process is locked
 _TOLD_BY_MANAGER = frozenset({"view", "paused"})
 
 
 class CorosyncEngine:
-    """One node's engine; `turn` does what is due and waits for at most the next timer."""
+    """One node's engine on Corosync. Each call of `turn` waits until the next timer at most, and then does what is due."""
 
     def __init__(
         self, chosen: settings.Settings, listener: socket.socket, stamp: StampReader, log: Log, first_number: int = 0
     ) -> None:
         for part in ("conf", "flaws"):
-            table(LANGUAGES[0], part)  # later an upgrade may have replaced the files
+            table(LANGUAGES[0], part)  # load the message tables now: an upgrade may replace the files later
         self._settings = chosen
         self._log = log
         self._machine = CorosyncGroup(NodeId(chosen.node_id), chosen.token_ms, first_number)
@@ -86,10 +88,10 @@ class CorosyncEngine:
         self._quorum_descriptor = -1
         self._wants_group = False
         self._links = LinkWatch(chosen)
-        self._away_since: dict[int, int] = {}  # configured peers that are not in the ring; -1: told
+        self._away_since: dict[int, int] = {}  # configured peers that are not in the ring; -1 once logged
         self._signals: socket.socket | None = None
         self._change: corosync_process.Reconfiguration | None = None
-        self._asked: list[Agreed] = []  # settings to be taken; the first is under way while there is a change
+        self._asked: list[Agreed] = []  # settings to apply; while `_change` is set, the first is being applied
         self._problem = ""
         self._token_ns = chosen.token_ms * MILLISECOND
         now = clock.now()
@@ -124,10 +126,11 @@ class CorosyncEngine:
         self._fire(clock.now())
         self._local.settle(clock.now())
         self._turn_ended = clock.now()
-        self._notice_pause(self._turn_ended - now, self._turn_ended)  # a call waited for a Corosync that stood still
+        # a library call may have blocked on a stalled Corosync
+        self._notice_pause(self._turn_ended - now, self._turn_ended)
 
     def close(self) -> None:
-        """The others hear at once that the manager has left."""
+        """Leave the group and close everything. The other nodes learn at once that the manager has left."""
         self._close_group(leave=True)
         if self._quorum is not None:
             self._quorum.close()
@@ -135,7 +138,7 @@ class CorosyncEngine:
         self._poll.close()
 
     def _find(self, now: int) -> None:
-        """Open what must be open; again and again while Corosync is not there."""
+        """Try to connect to Corosync's quorum service. This is repeated while Corosync is not running."""
         self._find_at = now + _FIND_NS
         quorum = QuorumHandle()
         try:
@@ -157,8 +160,11 @@ class CorosyncEngine:
         self._events.append(interface.CorosyncFound())
 
     def _is_safe(self, now: int) -> bool:
-        """Whether the running Corosync has safe settings. Somebody else may have started it, with another file than now is there. Raises
-        CorosyncError."""
+        """Return whether the running Corosync has safe settings. It may have been started externally, with an earlier
+        configuration file.
+
+        Raises CorosyncError.
+        """
         facts = MapHandle()
         try:
             known = {**facts.read("totem."), **facts.read("runtime.config.totem.")}
@@ -179,7 +185,7 @@ class CorosyncEngine:
         return False
 
     def _corosync_failed(self, error: CorosyncError) -> None:
-        """Close all handles after an error, whichever of them has failed. They are made anew later."""
+        """Close all handles after an error on any of them. They are recreated later."""
         self._close_group(leave=False)
         if self._quorum is not None:
             self._forget(self._quorum_descriptor)
@@ -197,7 +203,9 @@ class CorosyncEngine:
             pass  # the library has closed it already
 
     def _join(self, now: int) -> None:
-        """A new handle for each session of a manager, so that nothing of the former is left in it."""
+        """Join the process group. Each manager session gets a new handle, so that nothing is left from the previous
+        one.
+        """
         if self._quorum is None or self._group is not None:
             return
         handle = GroupHandle(GROUP_PREFIX + self._settings.cluster)
@@ -253,7 +261,9 @@ class CorosyncEngine:
         self._events.append(interface.Sent(accepted=accepted))
 
     def _look_at_links(self, now: int) -> None:
-        """Ask Corosync for the state of the links. This is also how a frozen Corosync is noticed: the call waits for its answer."""
+        """Ask Corosync for the state of the links. This also detects a frozen Corosync, because the call blocks until
+        it answers.
+        """
         self._links_at = now + min(_LINKS_NS, self._token_ns // 2)
         if self._quorum is None:
             return
@@ -271,7 +281,9 @@ class CorosyncEngine:
         self._look_for_peers(now)
 
     def _look_for_peers(self, now: int) -> None:
-        """A node that runs with another engine is not heard by Corosync at all: it can only be missed."""
+        """Log peers that have been absent from the ring for long. Corosync cannot see a node that runs another engine,
+        so absence is the only sign.
+        """
         here = self._machine.ring_nodes
         if here is None:
             self._away_since = {}
@@ -315,7 +327,7 @@ class CorosyncEngine:
         )
 
     def _change_over(self, now: int) -> None:
-        """One after the other: Corosync takes them beside this loop."""
+        """Apply the pending settings one at a time. A separate thread reconfigures Corosync while this loop continues."""
         if self._change is not None and self._change.is_alive():
             return
         if self._change is not None:
@@ -338,7 +350,7 @@ class CorosyncEngine:
             self._asked.pop(0)
 
     def _take(self, agreed: Agreed, change: corosync_process.Reconfiguration) -> None:
-        """What was refused is asked for again with the next settings."""
+        """Handle a finished reconfiguration. Changes that Corosync refused are tried again with the next settings."""
         self._problem = change.problem
         if change.problem:
             self._log.write("error", "corosync-unchanged", {"error": change.problem})
@@ -400,6 +412,7 @@ class CorosyncEngine:
         self._advance()
 
     def _advance(self) -> None:
+        """Pass the queued events to the state machine and execute its effects, until no event is left."""
         for _ in range(_TURNS_MAX):
             if not self._events:
                 return
@@ -426,7 +439,7 @@ class CorosyncEngine:
                 self._wants_group = False
                 self._local.settle(
                     clock.now()
-                )  # closing waits for Corosync; the manager hears first what became of its submissions
+                )  # closing blocks on Corosync, so the manager first gets the outcome of its submissions
                 self._close_group(leave=True)
             case interface.EngineReport(code=code, fields=fields):
                 told = self._local.has_manager and code in _TOLD_BY_MANAGER
@@ -434,6 +447,7 @@ class CorosyncEngine:
 
 
 def _not_ours(agreed: Agreed, present: settings.Settings) -> str:
+    """Explain why settings do not apply here: they name another cluster, or do not include this node."""
     if agreed.cluster != present.cluster:
         return (
             f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "

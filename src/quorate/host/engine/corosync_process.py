@@ -1,7 +1,8 @@
-"""Corosync itself: its file checked before anything starts, and the program run where nobody else runs it.
+"""Manages the Corosync daemon: checks its configuration before anything starts, reconfigures it, and runs it if nothing
+else does.
 
-Under systemd (or by hand) Corosync is somebody else's: it is used as it is found. Otherwise the supervisor runs
-`corosync -f` as one of its children, starts it again when it ends, and lets it take its leave with the node.
+If systemd or an operator has started Corosync, it is used as it is. Otherwise the supervisor runs `corosync -f` as a
+child, restarts it when it exits, and shuts it down cleanly with the node.
 """
 
 from __future__ import annotations
@@ -23,13 +24,15 @@ from quorate.model.words import in_words
 DIRECTORIES = (
     Path("/var/lib/corosync"),
     Path("/var/log/corosync"),
-)  # since 3.1.10 only its unit makes them, which may never have run
+)  # since Corosync 3.1.10 only its systemd unit creates these, and the unit may never have run
 _RELOAD_SECONDS = 30
-_BETWEEN_SECONDS = 1.0  # a link that goes has gone before it comes anew
+_BETWEEN_SECONDS = 1.0  # pause between reload steps, so that a removed link is gone before it is added again
 
 
 def check(chosen: settings.Settings) -> None:
-    """Check corosync.conf. Raises PlaceError, a sentence for each fault, when this node must not run with Corosync as it is configured."""
+    """Check corosync.conf and the key file. Raises PlaceError, with one sentence per fault, if this node must not run
+    with them.
+    """
     path = locations.corosync_conf_path()
     _take_next(path)
     try:
@@ -49,7 +52,10 @@ def check(chosen: settings.Settings) -> None:
 
 
 def next_path(path: Path) -> Path:
-    """What a running Corosync could not take, or was taking when this node ended: for its next start."""
+    """Return the path of the configuration for Corosync's next start.
+
+    It holds what the running Corosync could not apply, or was applying when this node went down.
+    """
     place = path.resolve()
     return place.with_name(place.name + ".next")
 
@@ -60,19 +66,25 @@ def _take_next(path: Path) -> None:
 
 
 def _corrected(path: Path, text: str, chosen: settings.Settings) -> str:
-    """A Corosync that runs gets a better file with the next change of the settings."""
+    """Write the corrected corosync.conf if Corosync is not running, and return the text now in the file.
+
+    A running Corosync gets the corrections with the next settings change.
+    """
     better = corosync_change.corrected(text, chosen)
     if better == text or locations.corosync_runs():
         return text
     try:
         _write(path, better)
     except OSError:
-        return text  # `quorate check` names what is wrong with it
+        return text  # `quorate check` reports what is wrong with the file
     return better
 
 
 class Reconfiguration(threading.Thread):
-    """Other settings for Corosync, which may take its time: its file written and reloaded. `problem` is valid at the end."""
+    """A thread that writes new settings to corosync.conf and makes Corosync reload it, which may be slow.
+
+    `problem` is valid once the thread has finished, and is "" on success.
+    """
 
     def __init__(self, present: settings.Settings, following: settings.Settings, runs: bool) -> None:
         super().__init__(daemon=True)
@@ -100,7 +112,7 @@ class Reconfiguration(threading.Thread):
         except OSError:
             if wanted.is_asked:
                 raise
-            return ""  # as it was: `quorate check` names the times
+            return ""  # the file stays unchanged; `quorate check` reports the timing values
         return problem if wanted.is_asked else ""
 
     def _install(self, path: Path, text: str, wanted: corosync_change.ReloadPlan) -> str:
@@ -121,14 +133,18 @@ class Reconfiguration(threading.Thread):
 
 
 def _write(path: Path, text: str, place: Path | None = None) -> None:
-    """Write a file of Corosync's. It belongs to people: a link to it stays one, and its owner and rights stay, also at another `place`."""
+    """Write corosync.conf, or write `destination` with the same owner and permissions.
+
+    The file belongs to the administrator, so a symlink to it stays a symlink, and its owner and permissions are
+    preserved.
+    """
     atomic_file.write(
         place or path.resolve(), text.encode(errors="replace"), 0o600, prepare=atomic_file.like(path.stat())
     )
 
 
 def _reload() -> str:
-    """What Corosync objects to, or nothing."""
+    """Make Corosync reload its configuration. Return its error message, or "" on success."""
     program = locations.corosync_program("corosync-cfgtool")
     if program is None:
         return "corosync-cfgtool is not installed"
@@ -143,7 +159,7 @@ def _reload() -> str:
 
 
 def key_fault(key: Path) -> str:
-    """What is wrong with Corosync's key file, with its place, or nothing."""
+    """Return the problem with Corosync's key file, including its path, or "" if there is none."""
     try:
         facts = os.stat(key)
     except FileNotFoundError:
@@ -155,7 +171,9 @@ def key_fault(key: Path) -> str:
 
 
 def children() -> list[list[str]]:
-    """The command to run under the supervisor, unless somebody else runs Corosync."""
+    """Return the command that the supervisor must run, as a list of one, or an empty list if Corosync is already
+    running.
+    """
     if locations.corosync_runs():
         return []
     program = locations.corosync_program()

@@ -1,14 +1,20 @@
-"""The engine process: sockets, seal and timers around `core/messaging`'s HeartbeatEngine, punctual under any load.
+"""The process of quorate's own engine: sockets, encryption and timers around the state machine `HeartbeatEngine`
+(`core/messaging`).
 
-A loop of its own on epoll, no asyncio: few objects, no garbage to collect, imports kept small. It runs under real-time
-scheduling with locked memory and owns all links and the key; the manager talks to it over a Unix socket (root or the
-same user only) in `model/engine/group` values.
+The engine provides heartbeats, membership views and ordered messages, and must be on time under any load. It has its
+own epoll loop instead of asyncio, with few objects, no garbage to collect and few imports. It runs with real-time
+scheduling and locked memory, and owns all links and the key. The manager talks to it over a Unix socket (root or the
+same user only), using the values of `model/engine/group`.
 
-Order within a turn: links are drained, the manager is heard, the engine takes all that at one moment, then timers fire,
-then what came of it is written. Each has its share in a turn, so that no side starves the heartbeat.
+One iteration of the loop (a turn) drains the links, reads from the manager, passes all of that to the state machine
+with one timestamp, fires the timers, and writes the results. Each step has a budget per turn, so that none can starve
+the heartbeat.
 
-A manager that does not drain its socket, or whose stamp is too old, is absent. Errors at the start end the process
-with one sentence (exit code 78: the configuration, 71: the machine). One link that works is enough; the others are tried again.
+A manager that does not drain its socket, or whose liveness timestamp is too old, counts as absent. On an error at
+startup the process exits with a one-sentence message (exit code 78 for the configuration, 71 for the machine). One
+working link is enough to start; the others are retried.
+
+An incarnation is the random ID of one run of a node's engine.
 """
 
 from __future__ import annotations
@@ -56,19 +62,21 @@ from .seal import Seal, SealBroken, rehearse
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_PACKETS_PER_TURN = 128  # of one link
+_PACKETS_PER_TURN = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 _PAUSE_NS = SECOND
-_RENEWALS_NS = 150 * MILLISECOND  # between two updates for the feeder
-_ADVANCES_MAX = 100  # what is still there then waits for the next turn
+_RENEWALS_NS = 150 * MILLISECOND  # time between updates for the watchdog feeder
+_ADVANCES_MAX = 100  # events that remain after this many rounds wait for the next turn
 _RUN_BITS = 63
 _TROUBLES_MAX = 256
-_STACK_BYTES = 256 * 1024  # of the thread that writes the counter: all memory of this process is locked
+_STACK_BYTES = 256 * 1024  # of the thread that writes the view counter; all memory of this process is locked
 _TOLD_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
 
 
 class EngineProcess:
-    """One node's engine with its links; `turn` does what is due and waits for at most the next timer."""
+    """One node's engine and its links. Each call of `turn` waits until the next timer at most, and then does what is
+    due.
+    """
 
     def __init__(
         self,
@@ -97,8 +105,8 @@ class EngineProcess:
         self._log = log
         self._poll = select.epoll()
         self._links = LinkSet(links, self._poll, log)
-        self._asked: Agreed | None = None  # settings that the engine has not answered yet
-        self._answer: group.Reconfigured | None = None  # the engine's to the last ones
+        self._asked: Agreed | None = None  # new settings that the state machine has not answered yet
+        self._answer: group.Reconfigured | None = None  # the state machine's answer to the latest settings
         self._told_problem = ""
         self._gatekeeper = replay.Gatekeeper(())
         self._rotation = Rotation({}, tuple(key.epoch for key in secret))
@@ -108,6 +116,7 @@ class EngineProcess:
         self._timers = Timers()
         self._gathered: list[interface.Event] = []
         self._assembler = parts.Assembler()
+        # the second of the last report, by (code, peer, link number)
         self._troubled: dict[tuple[str, NodeId | None, int], int] = {}
         self._turn_began = 0
         self._counter_file = counter_file
@@ -125,7 +134,7 @@ class EngineProcess:
             self._poll.register(self._news.fileno(), select.EPOLLIN)
 
     def watch_signals(self, wakeups: socket.socket) -> None:
-        """Bytes that come here end the wait of a turn (see signal.set_wakeup_fd)."""
+        """Watch the signal wake-up socket, so that a signal interrupts the wait in `turn` (see signal.set_wakeup_fd)."""
         self._signals = wakeups
         self._poll.register(wakeups.fileno(), select.EPOLLIN)
 
@@ -162,11 +171,12 @@ class EngineProcess:
             frames.read_available(self._signals)
         elif self._news is not None and descriptor == self._news.fileno():
             read_news(self._news)
-            if self._config.token_min_ms:  # a node may be lost before the next look
+            # with a short token timeout, a node may be declared lost before the next regular poll
+            if self._config.token_min_ms:
                 self._links.carriers.changed(now)
 
     def stop(self, cause: str) -> None:
-        """Says good-bye; nothing may follow."""
+        """Notify the peers that this engine is leaving. No turn may follow."""
         self._handle(interface.StopRequested(cause=cause))
         self._advance(clock.now())
         self._settle(clock.now())
@@ -191,8 +201,10 @@ class EngineProcess:
                 self._take_datagram(link, packet, source, now)
 
     def _put_together(self, link: Link, part: bytes, source: str, now: int) -> bytes | None:
-        """Add a part to its packet, and return the packet when it is whole. None while other parts are missing, and for what no peer has
-        sent."""
+        """Add a fragment to its packet, and return the packet once it is complete.
+
+        Return None while fragments are missing, and for a fragment that no peer sent.
+        """
         peer = link.sender_at(source)
         if peer is None or peer not in self._peers or len(part) > self._mtu_bytes:
             return None
@@ -207,6 +219,7 @@ class EngineProcess:
         return self._assembler.take((link.number, peer), part, now, may_come)
 
     def _take_datagram(self, link: Link, datagram: bytes, source: str, now: int) -> None:
+        """Check, decrypt and decode one datagram, and pass the packet on. Report the reason if it is rejected."""
         try:
             header = wire.unpack_header(datagram)
         except wire.HeaderFault as fault:
@@ -224,7 +237,7 @@ class EngineProcess:
             self._trouble("garbage", sender, link, source=source)
             return
         if sender in self._config.leaving and not link.is_from(sender, source):
-            return  # it was removed, and does not know yet
+            return  # the sender was removed from the cluster and does not know yet
         if known and not link.is_from(sender, source):
             self._trouble("address-mismatch", sender, link, source=source, configured=link.address_of(sender))
             return
@@ -252,12 +265,15 @@ class EngineProcess:
             self._trouble("undecodable", sender, link, source=source)
             return
         if self._rotation.is_past(sender, header.incarnation, header.key_epoch):
-            return  # it sends with a newer key: this one is late, or somebody else's
+            return  # the sender already uses a newer key, so this packet is late or forged
         self._take_packet(link, header, packet, len(datagram), now)
 
     def _not_ours(self, code: str, link: Link, source: str) -> None:
-        """Report a packet that is not this cluster's. If it comes from the address of a peer that is not heard, that peer probably runs
-        with another engine (Corosync sends to the same port)."""
+        """Report a packet that is not from this cluster.
+
+        If it comes from the address of a peer that is otherwise silent, that peer probably runs another engine
+        (Corosync sends to the same port).
+        """
         at = link.sender_at(source) if link.kind != "serial" else None
         peer = NodeId(at) if at is not None else None
         if code == "garbage" and peer is not None and not self._engine.detector.hears(peer):
@@ -266,6 +282,9 @@ class EngineProcess:
             self._trouble(code, None, link, source=source)
 
     def _take_packet(self, link: Link, header: wire.Header, packet: wire.Packet, size: int, now: int) -> None:
+        """Apply replay protection to an authenticated packet, send any challenge or response, and pass the packet to
+        the state machine.
+        """
         sender = NodeId(header.source)
         known = header.incarnation == self._gatekeeper.admitted(sender)
         nonce = 0 if known else int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS)
@@ -297,8 +316,9 @@ class EngineProcess:
             )
 
     def _trouble(self, code: str, peer: NodeId | None, link: Link, **fields: str) -> None:
-        """Tell the engine, at most once a second for each kind: a flood of rubbish must cost little more than reading
-        it."""
+        """Report a link problem to the state machine, at most once a second per kind. A flood of garbage must cost
+        little more than reading it.
+        """
         kind = (code, peer, link.number)
         second = self._turn_began // SECOND
         if self._troubled.get(kind) == second:
@@ -309,11 +329,13 @@ class EngineProcess:
         self._handle(interface.LinkTrouble(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
 
     def _send(self, run: list[interface.SendPacket], now: int, epoch: int = 0) -> None:
-        """Packets that go together: by the link's adapter; while it changes by the former too."""
+        """Send a batch of packets through the link's adapter. While the link is being reconfigured, also send through
+        the previous adapter.
+        """
         first = run[0]
         configured = self._configured.get(first.link)
         if configured is None:
-            return  # it has gone meanwhile
+            return  # the link was removed in the meantime
         if fault := self._links.fault_of(configured.number):
             self._report_not_open(configured, fault)
             return
@@ -337,19 +359,19 @@ class EngineProcess:
             self._handle(interface.LinkFault(link=first.link, cause=causes[0]))
 
     def _report_not_open(self, configured: configuration.LinkConfiguration, fault: str) -> None:
-        """Report a link that cannot be opened. The fencer must also know that this node cannot send on it."""
+        """Report a link that cannot be opened. The fencer must also learn that this node cannot send on it."""
         cause = fault.removeprefix(f"link {configured.name}: ")
         self._trouble("not-open", None, self._links.of(configured.number)[0], cause=cause)
         self._handle(interface.LinkFault(link=configured.name, cause=cause))
 
     def _link_failed(self, link: Link, cause: str, now: int) -> None:
-        """The device is gone: tell it once."""
+        """Close a link whose device has disappeared, and report that once."""
         if self._links.failed(link, now):
             self._log.write("warning", "link-fault", {"link": link.name, "cause": cause})
             self._handle(interface.LinkFault(link=link.name, cause=cause))
 
     def _follow(self, config: configuration.EngineConfiguration) -> None:
-        """The engine works by this: whom to know, and by which names."""
+        """Update the tables of peers, links and names from the configuration that the state machine now uses."""
         self._config = config
         self._configured = {link.name: link for link in config.links}
         self._link_names = {link.number: link.name for link in config.links}
@@ -363,7 +385,7 @@ class EngineProcess:
         self._local.follow(names)
 
     def _change_over(self, now: int) -> None:
-        """The engine has taken new settings, or done with the former."""
+        """Update the links after the state machine has adopted new settings or has finished with the previous ones."""
         config = self._engine.configuration
         if self._asked is not None and config.epoch == self._asked.epoch:
             self._links.change(make_links(self._asked, config.node), now)
@@ -380,7 +402,7 @@ class EngineProcess:
         self._local.tell_manager(msgspec.structs.replace(answer, problem=self._told_problem), now)
 
     def _tell_problem(self, now: int) -> None:
-        """Send the last answer about the settings again if its problem is another than before."""
+        """Resend the answer to the latest settings if its problem has changed."""
         if self._answer is not None and (self._answer.problem or self._links.problem) != self._told_problem:
             self._answered(self._answer, now)
 
@@ -393,7 +415,7 @@ class EngineProcess:
             self._keys_told = None
             self._tell_keys()
         elif isinstance(request, group.Reconfigure):
-            self._advance(clock.now())  # one after the other
+            self._advance(clock.now())  # finish any earlier reconfiguration first
             self._asked = request.agreed
         self._handle(interface.ManagerRequest(request=request))
 
@@ -405,11 +427,14 @@ class EngineProcess:
 
     def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
-        self._tell_keys()  # `quorate keygen --finish` asks the manager, and must not know less than this answer says
+        # `quorate keygen --finish` asks the manager, which must be at least as up to date as this answer
+        self._tell_keys()
         return self._rotation.status(self._engine.detector.heard_peers, problem)
 
     def reload_keys(self) -> str:
-        """Read the key file again. Why it is not used (the running keys stay), or nothing."""
+        """Reload the key file. Return why it was rejected, in which case the running keys stay in use, or "" on
+        success.
+        """
         now = clock.now()
         problem = ""
         try:
@@ -420,7 +445,7 @@ class EngineProcess:
             running = self._seal.secrets
             altered = [key.epoch for key in found if running.get(key.epoch, key.secret) != key.secret]
             epochs = tuple(key.epoch for key in found)
-            if altered and not self._engine.detector.heard_peers:  # nobody can be lost
+            if altered and not self._engine.detector.heard_peers:  # no peer is in contact, so none can be lost
                 self._seal.accept((), ())
                 self._rotation.begin_anew(epochs)
             elif altered:
@@ -440,13 +465,13 @@ class EngineProcess:
         self._keys_check_at = now
         self._tell_keys()
         if is_same:
-            return ""  # SIGHUP comes for the log as well
+            return ""  # log nothing: SIGHUP is also sent for log rotation
         epochs_text = " and ".join(map(str, self._rotation.accepts))
         self._log.write("notice", "keys-read", {"accepts": epochs_text, "sends": str(self._rotation.sends)})
         return ""
 
     def _tell_keys(self) -> None:
-        """The manager, when it is new to it."""
+        """Send the key state to the manager if it has changed."""
         behind = tuple(NodeId(peer) for peer in self._rotation.behind(self._engine.detector.heard_peers))
         state = group.KeyState(newest=self._rotation.newest, sends=self._rotation.sends, behind=behind)
         if state != self._keys_told:
@@ -454,11 +479,11 @@ class EngineProcess:
             self._local.tell_manager(state, clock.now())
 
     def hang_up(self) -> None:
-        """Read the key file again on SIGHUP, which also comes when logs are rotated."""
+        """Reload the key file on SIGHUP, which is also sent when logs are rotated."""
         self.reload_keys()
 
     def _check_keys(self, now: int) -> None:
-        """Go on with a change of the key. Called once a second while a key is being changed."""
+        """Advance a key rotation. This is called once a second while one is in progress."""
         self._keys_check_at = now + SECOND
         for told in self._rotation.tick(self._engine.detector.heard_peers, now):
             severity = "warning" if told.code in ("key-waiting", "key-old") else "notice"
@@ -506,7 +531,7 @@ class EngineProcess:
         self._advance(now)
 
     def _settle(self, now: int) -> None:
-        """Write what waits: to slow links what their pace allows, to the manager what it takes."""
+        """Write pending data: to slow links as much as their pacing allows, and to the manager as much as it accepts."""
         for link in self._links.paced:
             if link.wants_write:
                 cause = link.flush()
@@ -515,12 +540,14 @@ class EngineProcess:
         self._local.settle(now)
 
     def _handle(self, event: interface.Event) -> None:
-        """Gather an event; `_advance` gives what has gathered to the engine at one moment."""
+        """Queue an event. `_advance` passes all queued events to the state machine with one timestamp."""
         self._gathered.append(event)
 
     def _advance(self, now: int) -> None:
-        """Give the gathered events to the engine and carry out its effects, until nothing is left: carrying out effects may make events
-        again (a link that fails)."""
+        """Pass the queued events to the state machine and execute its effects, until no event is left.
+
+        Executing an effect may queue further events, for example when a link fails.
+        """
         for _ in range(_ADVANCES_MAX):
             if not self._gathered:
                 return
@@ -533,7 +560,7 @@ class EngineProcess:
                 self._carry_out(effect, now)
 
     def _publish_renewals(self, now: int) -> None:
-        """Tell the feeder of the renewals. A new view stands there before the manager hears of it."""
+        """Publish the lease renewals for the watchdog feeder. A new view is published before the manager learns of it."""
         renewals = self._engine.renewals
         if self._renewals is not None and (
             now >= self._renewals_at + _RENEWALS_NS or renewals.view != self._renewals_view
@@ -559,7 +586,9 @@ class EngineProcess:
             self._report(effect)
 
     def _report(self, effect: interface.EngineReport) -> None:
-        """Write a report into the engine's log; what a connected manager tells as well is left to it."""
+        """Write a report to the engine's log. Reports that a connected manager also logs are written only at debug
+        level.
+        """
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
             fields["peer"] = self._names.get(int(fields["peer"]), fields["peer"])
@@ -567,8 +596,9 @@ class EngineProcess:
         self._log.write("debug" if told else "notice", effect.code, fields)
 
     def _counter_floor(self) -> int:
-        """What was stored last; on a new or damaged disk the wall clock, which is above any counter of a former
-        life."""
+        """Return the last stored view counter. On a new or damaged disk, return the wall-clock time, which exceeds any
+        earlier counter.
+        """
         try:
             return int(self._counter_file.read_text())
         except FileNotFoundError:
@@ -578,8 +608,11 @@ class EngineProcess:
             return clock.wall()
 
     def _store_counter(self, effect: interface.StoreCounter) -> None:
-        """Store the view counter, in a thread: a disk may take longer than the token, and all engines store at the same moment when one of
-        them starts."""
+        """Store the view counter in a thread.
+
+        A disk write may take longer than the token timeout, and when one engine starts, all engines store at the same
+        moment.
+        """
         if effect.value > self._counter_asked:
             self._counter_asked = effect.value
             before = self._counter_writer
@@ -603,7 +636,8 @@ class EngineProcess:
 def run(chosen: settings.Settings, tolerant: bool) -> int:
     """Run the engine until SIGTERM. Returns the exit code."""
     for part in ("flaws", "keys"):
-        table(LANGUAGES[0], part)  # a key file is read while the node runs, and then no other file may be
+        # load the message tables now: the key file is reloaded at run time, when no other file may be read
+        table(LANGUAGES[0], part)
     where = places.places(chosen)
     log = Log(chosen.node, "engine", chosen.log_file)
     agreed = Agreed.of(chosen)
@@ -635,6 +669,7 @@ def run(chosen: settings.Settings, tolerant: bool) -> int:
 
 
 def _needs(chosen: settings.Settings, where: places.Places) -> list[Need]:
+    """Return the paths that the engine must be able to use under SELinux or AppArmor confinement."""
     lines = [link.devices[chosen.node] for link in chosen.my_links if isinstance(link, settings.SerialLink)]
     return [
         Need("read", chosen.key_file),

@@ -1,10 +1,11 @@
-"""The sockets and lines of a node's heartbeat links: opened, watched, opened again when they fail, and changed under way.
+"""Manages the sockets and serial lines of a node's heartbeat links: opens and watches them, reopens them after a
+failure, and reconfigures them at run time.
 
-A link is known by its number. When settings change, an adapter that can go on with its socket does; else a new one is opened
-beside it, and both send and receive until the engine says that the former settings are over. Where the new one cannot be opened
-before the former has closed (the same port), it is opened right after.
+A link is identified by its number. When the settings change, an adapter keeps its socket if it can. Otherwise a new
+adapter is opened beside it, and both send and receive until the engine declares the previous settings retired. If the
+new one cannot be opened while the old one is open (same port), it is opened right after the old one closes.
 
-Decided here: what is open. Not decided here: what is sent, and what the silence of a link means (core/messaging).
+This module decides only what is open. What is sent, and what a silent link means, is decided in core/messaging.
 """
 
 from __future__ import annotations
@@ -25,19 +26,21 @@ REOPEN_NS = SECOND
 
 
 class LinkSet:
-    """The links of the engine. `links` are open, or are tried again every second."""
+    """The engine's links. Each link is either open or retried every second."""
 
     def __init__(self, links: Iterable[Link], poll: select.epoll, log: Log) -> None:
         self._present = {link.number: link for link in links}
+        # adapters of the previous settings that are still open, by link number
         self._former: dict[int, list[Link]] = {}
         self._poll = poll
         self._log = log
         self._watched: dict[int, Link] = {}  # by descriptor
         self._reopen_at: dict[int, int] = {}  # by number
-        self._faults: dict[int, str] = {}  # why it is not open, by number
+        self._faults: dict[int, str] = {}  # why a link is not open, by number
         self._look_anew()
 
     def _look_anew(self) -> None:
+        """Rebuild the NIC watcher (`carriers`) and the list of links that need paced writing (`paced`)."""
         self.carriers = Carriers(link for link in self._present.values() if isinstance(link, UdpLink))
         self.paced = tuple(link for link in self.all() if link.kind == "serial")
 
@@ -45,25 +48,28 @@ class LinkSet:
         return [*self._present.values(), *(link for links in self._former.values() for link in links)]
 
     def of(self, number: int) -> list[Link]:
-        """The adapters of a link: one, or none, or while it changes the former too."""
+        """Return the adapters of a link: the current one, if any, and during a reconfiguration also the previous ones."""
         present = self._present.get(number)
         return [*([present] if present is not None else []), *self._former.get(number, ())]
 
     def at(self, descriptor: int) -> Link | None:
+        """Return the link that has this file descriptor, or None."""
         return self._watched.get(descriptor)
 
     @property
     def next_at(self) -> int | None:
-        """The next time at which a link is tried again."""
+        """The next time at which a link is retried, or None."""
         return min(self._reopen_at.values(), default=None)
 
     @property
     def problem(self) -> str:
-        """Which links of the present settings are not open, and why; what only waits for its former self is none."""
+        """Why links of the current settings are not open. A link that only waits for its previous adapter to close is
+        not listed.
+        """
         return "; ".join(fault for number, fault in sorted(self._faults.items()) if not self._former.get(number))
 
     def fault_of(self, number: int) -> str:
-        """Return why a link cannot be opened; "" if it is open, or only waits for its former self to close."""
+        """Return why a link cannot be opened, or "" if it is open or only waits for its previous adapter to close."""
         return "" if self._former.get(number) else self._faults.get(number, "")
 
     def start(self, now: int) -> None:
@@ -78,7 +84,7 @@ class LinkSet:
             link.close()
 
     def failed(self, link: Link, now: int) -> bool:
-        """The device is gone: close it, and try again every second. Whether it was open."""
+        """Close a link whose device has disappeared, and retry it every second. Return whether it was open."""
         if link.fileno() < 0:
             return False
         self._unwatch(link)
@@ -114,7 +120,7 @@ class LinkSet:
             link.close()
 
     def change(self, links: Iterable[Link], now: int) -> None:
-        """Change over to the links of new settings. `links`: made of the next settings, not open."""
+        """Switch to the links of new settings. `links` are unopened adapters that were built from those settings."""
         before, self._present = self._present, {}
         self._reopen_at.clear()
         self._faults.clear()
@@ -137,7 +143,7 @@ class LinkSet:
         self._look_anew()
 
     def settle(self, now: int) -> None:
-        """The former settings are over."""
+        """Finish a settings change: close the previous adapters, and open the links that were waiting for that."""
         former, self._former = self._former, {}
         for links in former.values():
             for link in links:
@@ -150,7 +156,9 @@ class LinkSet:
 
 
 def make_links(agreed: Agreed, node: int) -> tuple[Link, ...]:
-    """Adapters are imported when one is used: this process stays small."""
+    """Create this node's adapters, unopened. Each adapter module is imported only if it is used, to keep the process
+    small.
+    """
     own_name = agreed.name_of(node)
     assert own_name is not None, "checked by the engine"
     made: list[Link] = []
@@ -178,9 +186,11 @@ def _serial_link(agreed: Agreed, link: settings.SerialLink, own_name: str) -> Li
 
 
 def open_links(links: tuple[Link, ...], tolerant: bool, log: Log) -> None:
-    """Open the links that work, and log the others: `LinkSet` tries them again.
+    """Open the links that work, and log the others, which `LinkSet` retries later.
 
-    Raises LinkError if none works, unless `tolerant`: after a restart of the engine, the node is running already."""
+    Raises LinkError if no link works, unless `tolerant` is set. It is set after an engine restart, when the node is
+    already running.
+    """
     errors: dict[str, LinkError] = {}
     for link in links:
         try:

@@ -1,16 +1,19 @@
-"""The engine's local socket: the manager, programs in application groups, and an operator's questions, on one listener.
+"""The engine's local socket. One listener serves the manager, programs that use application groups, and operators'
+requests.
 
-Decided here: who may connect, which part a connection plays (its first value says it), how much may wait for whom, and
-when the manager counts as absent. What the values mean decide the engine (`model/engine/group`), the group layer
-(`core/groups`) and the engine process (`model/engine/control`). Both engines use this; it is part of their one loop.
+This module decides who may connect, what kind of client a connection is (its first message determines that), how much
+data may be queued for each, and when the manager counts as absent. The meaning of the messages is up to the engine
+(`model/engine/group`), the group layer (`core/groups`) and the engine process (`model/engine/control`). Both engines
+use this module inside their single loop.
 
-Root and the engine's own user may do all; members of the group haclient may join application groups. The manager comes
-first: a newer one replaces it, one that does not drain its socket or whose stamp is too old is absent, and programs
-cannot hurt it. A program that reads too slowly is cut: GroupEnded says so as its last words.
+Root and the engine's own user may do everything. Members of the group haclient may join application groups. The manager
+has priority, and programs cannot disturb it. A newer manager replaces the connected one. A manager that does not drain
+its socket, or whose liveness timestamp (`stamp`) is too old, counts as absent. A program that reads too slowly is
+disconnected, with a final GroupEnded message that says why.
 
-Bounds: 64 connections of programs (for one more, the user who has most loses his oldest; 16 are told so), 128 of root's, 48 MiB waiting
-for the manager, 4 MiB for a program, 5 s for last words, and 30 s for whoever but the manager has begun a value, or connected and said
-nothing.
+Bounds: 64 connections of programs (beyond that, the user with the most loses the oldest; up to 16 such connections get
+an explanation) and 128 of root. 48 MiB may be queued for the manager, and 4 MiB for a program. A final message must be
+read within 5 s. Any client but the manager has 30 s to complete a message that it has begun, or to send its first.
 """
 
 from __future__ import annotations
@@ -39,8 +42,9 @@ from quorate.model.engine import applications, group
 from quorate.model.engine import control as engine_control
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 
-CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others  # root has twice as many for itself
-_TOLD_MAX = 16  # who is too many is told so; further ones are cut, so that their number cannot grow
+CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others  # root has twice as many of its own
+# excess connections that get an explanation; further ones are closed at once, which bounds their number
+_TOLD_MAX = 16
 PROGRAM_PENDING_MAX = 4 * 1024 * 1024
 _MANAGER_PENDING_MAX = 48 * 1024 * 1024
 _MANAGER_FRAME_MAX = group.MESSAGE_BYTES_MAX + 4096
@@ -54,7 +58,9 @@ _first: msgspec.msgpack.Decoder[_FirstValue] = msgspec.msgpack.Decoder(_FirstVal
 
 
 class EngineSide(Protocol):
-    """What the engine process does with what comes from here; both gather, and act within the same turn."""
+    """The engine process's callbacks for requests from this socket. Both engines queue the requests and act on them in
+    the same loop iteration.
+    """
 
     def manager_asks(self, request: group.EngineRequest) -> None: ...
 
@@ -66,25 +72,26 @@ class EngineSide(Protocol):
 
 
 class _Connection(msgspec.Struct):
-    """One connection to the engine's socket. `part` is "new" until the first value, then "manager", "program" or "operator"; "closing" has
-    its last words."""
+    """One connection to the engine's socket."""
 
     number: int
     socket: socket.socket
     descriptor: int
-    is_trusted: bool
+    is_trusted: bool  # the client runs as root or as the engine's user
     uid: int
     reader: frames.FrameReader
     writer: frames.FrameWriter
+    # "new" until the first message, then "manager", "program" or "operator"; "closing" while the final message is sent
     part: str = "new"
-    watched: int = select.EPOLLIN
-    held: bool = False
-    ends_at: int = 0
+    watched: int = select.EPOLLIN  # the registered epoll events
+    held: bool = False  # reading is paused for flow control
+    ends_at: int = 0  # when a closing connection is dropped
+    # random ID of the client as a member of application groups
     member: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
 
     @property
     def role(self) -> Role:
-        """The engine does not know the ACLs, so every member of haclient counts as restricted."""
+        """The client's role. The engine does not know the ACLs, so every member of haclient counts as restricted."""
         return Role.ROOT if self.is_trusted else Role.RESTRICTED
 
 
@@ -102,8 +109,10 @@ def _authorized(connection: _Connection, request: _Request) -> _Request:
 
 
 class LocalSocket:
-    """The engine's socket for the manager, programs and operators. `poll` is the loop's; descriptors that `serves` knows are given to
-    `serve`."""
+    """The engine's socket for the manager, programs and operators.
+
+    `poll` belongs to the engine's loop. The loop calls `serve` for every ready descriptor for which `serves` is true.
+    """
 
     def __init__(
         self,
@@ -125,7 +134,7 @@ class LocalSocket:
         self._connections: dict[int, _Connection] = {}  # by descriptor
         self._programs: dict[int, _Connection] = {}  # by number
         self._manager: _Connection | None = None
-        self._written: dict[int, _Connection] = {}  # those with something to flush
+        self._written: dict[int, _Connection] = {}  # connections with queued output
         self._deadlines = Deadlines()  # by descriptor
         self._last_number = 0
         self._stalled = False
@@ -135,7 +144,7 @@ class LocalSocket:
         poll.register(listener.fileno(), select.EPOLLIN)
 
     def follow(self, names: Mapping[NodeId, str]) -> None:
-        """The nodes' names from now on."""
+        """Use these node names from now on."""
         self._layer.follow(names)
 
     @property
@@ -143,7 +152,7 @@ class LocalSocket:
         return self._manager is not None
 
     def slept(self, now: int) -> None:
-        """Note that this process stood still: the manager's silence so far may be its own."""
+        """Record that this process was stalled, so that the manager is not blamed for the silence until now."""
         self._awake_since = now
         self._deadlines.slept(now)
 
@@ -158,11 +167,13 @@ class LocalSocket:
         if connection is None:
             return
         if connection.part == "closing":
-            if frames.read_available(connection.socket) == b"":  # what comes is left unread no more: it would break
-                self._cut(connection)  # the connection before the last words are read
+            # discard any input, because unread data would reset
+            if frames.read_available(connection.socket) == b"":
+                self._cut(connection)  # the connection before the client has read the final message
         elif not connection.held:
             self._hear(connection, now)
-        elif _is_hung_up(descriptor):  # it is not read, so its end would be told again and again
+        # a paused connection is not read, so its hang-up would be reported again and again
+        elif _is_hung_up(descriptor):
             self._gone(connection, "its connection ended", now)
 
     def close(self) -> None:
@@ -171,36 +182,39 @@ class LocalSocket:
                 self._end(connection, "the engine of this node has stopped", clock.now())
         self.settle(clock.now())
         for connection in self._connections.values():
-            frames.read_available(connection.socket)  # what is left unread would break the connection
+            frames.read_available(connection.socket)  # unread data would reset the connection
         for connection in list(self._connections.values()):
             self._cut(connection)
         self._listener.close()
 
     def tell(self, event: group.EngineEvent, now: int) -> None:
-        """Pass an event of the engine to those whom it concerns."""
+        """Pass an engine event to the clients that it concerns."""
         if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE):
-            self._tell_manager(event, now)  # most of the traffic needs no more
+            self._tell_manager(event, now)  # fast path for most of the traffic
             return
         self._carry_out(self._layer.handle(interface.FromEngine(event), now), now)
 
     def tell_manager(self, event: group.EngineEvent, now: int) -> None:
-        """Pass the manager an event that is of no concern to programs."""
+        """Send the manager an event that does not concern programs."""
         self._tell_manager(event, now)
 
     def settle(self, now: int) -> None:
-        """Write what waits, as far as the others read."""
+        """Write the queued output, as far as the clients accept it."""
         for connection in list(self._written.values()):
             self._flush(connection, now)
 
     def check(self, now: int) -> None:
-        """Check the deadlines of the connections. Due at `check_at`. It checks the manager's last sign of life (time in which this process
-        itself slept does not count), and whose last words nobody reads."""
+        """Check the deadlines of the connections. Call this at `check_at`.
+
+        It drops clients that do not complete a message or do not read their final one, and checks the manager's
+        liveness timestamp. Time during which this process itself was stalled does not count.
+        """
         self.check_at = now + _STAMP_CHECK_NS
         for connection in list(self._connections.values()):
             if connection.part == "closing" and now >= connection.ends_at:
                 self._cut(connection)
         for descriptor in self._deadlines.late(now):
-            if descriptor in self._connections:  # else it has gone with another one
+            if descriptor in self._connections:  # otherwise it was closed together with another one
                 self._broken(self._connections[descriptor], "what it has begun to send did not come to its end", now)
         if self._manager is None:
             return
@@ -252,7 +266,7 @@ class LocalSocket:
             self._make_room(connection, now)
 
     def _make_room(self, connection: _Connection, now: int) -> None:
-        """Make room for a program's connection; it goes itself if no other user has more."""
+        """Make room for a program's connection. If no other user has more connections, the new one is closed."""
         programs = [each for each in self._connections.values() if not each.is_trusted and each.part != "closing"]
         if len(programs) > CONNECTIONS_MAX:
             most = user_with_most(programs, connection, lambda _: 1)
@@ -260,7 +274,7 @@ class LocalSocket:
             self._end(gone, f"{CONNECTIONS_MAX} programs are connected to this engine; try again later", now)
 
     def _hear(self, connection: _Connection, now: int) -> None:
-        """What has come, at most one buffer full of it in a turn."""
+        """Read and handle what a client has sent, at most one buffer per loop iteration."""
         data = frames.read_available(connection.socket)
         if data is None:
             return
@@ -277,7 +291,11 @@ class LocalSocket:
         self._time(connection, now)
 
     def _time(self, connection: _Connection, now: int) -> None:
-        """The manager's silence is told by its stamp; who is not read from cannot go on."""
+        """Update the connection's read deadline.
+
+        The manager has none, because its liveness timestamp is checked instead. A paused connection has none, because
+        it cannot make progress.
+        """
         if connection.part in ("new", "program", "operator") and not connection.held:
             self._deadlines.heard(connection.descriptor, connection.reader, now)
         else:
@@ -326,7 +344,7 @@ class LocalSocket:
             self._gone(connection, cause, now)
 
     def _gone(self, connection: _Connection, cause: str, now: int) -> None:
-        """Forget a connection that can no longer be read or written."""
+        """Drop a connection that can no longer be read or written."""
         part = connection.part
         self._cut(connection)
         if part == "manager":
@@ -376,7 +394,7 @@ class LocalSocket:
             and request.token >= 0
             and not request.payload.startswith(applications.ENVELOPE)
         ):
-            self._engine.manager_asks(request)  # most of the traffic needs no more
+            self._engine.manager_asks(request)  # fast path for most of the traffic
             return
         self._carry_out(self._layer.handle(interface.ManagerRequest(request), now), now)
 
@@ -411,7 +429,7 @@ class LocalSocket:
         self._put(connection, data)
 
     def _end(self, connection: _Connection, cause: str, now: int) -> None:
-        """End a connection, and send the cause behind all that waits for it."""
+        """Begin to close a connection: queue a final message with the cause behind its pending output."""
         if connection.part in ("closing", "closed"):
             return
         was_program = connection.part == "program"
@@ -455,5 +473,5 @@ def _is_hung_up(descriptor: int) -> bool:
 
 
 def open_socket(path: Path) -> socket.socket:
-    """The listener."""
+    """Create the listening socket."""
     return listen_for_group(path, backlog=16)

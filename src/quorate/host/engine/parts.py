@@ -1,13 +1,15 @@
-"""A packet that is larger than a frame travels in parts, each in a datagram of its own.
+"""Fragmentation: a packet that does not fit into one network frame is sent in fragments ("parts"), each in its own
+datagram.
 
-Otherwise IP would cut it, and some networks lose such fragments. On a path with a small MTU, the parts are smaller.
-A part is `"P", its place, how many there are, the last eight bytes of the
-packet's header`, and then its share of the sealed packet.
+Otherwise IP would fragment it, and some networks lose IP fragments. On a path with a small MTU the parts are smaller. A
+part consists of the byte "P", its index, the number of parts, the packet's name (the last eight bytes of its header),
+and then a slice of the encrypted packet.
 
-A part has no seal of its own, and cannot get one: nodes of released versions would not understand it. So who has no key is kept out by
-other means. The engine keeps a part only if its name is that of the sender's present run, which nobody can guess who does not see the
-traffic, and if no packet of that name has come yet. What is kept is bounded in number, size and time, for all senders together. A packet
-with one foreign byte is refused as a whole; the engine then sends its data again in packets that need no parts.
+A part is not authenticated on its own, and cannot be, because released versions would not understand that. Senders
+without the key are kept out by other means. The engine keeps a part only if its name matches the sender's current
+incarnation (the random ID of its engine's run), which cannot be guessed without seeing the traffic, and if no packet
+with that name has arrived yet. The kept parts are bounded in number, size and age, across all senders. A packet with a
+single forged byte is rejected as a whole, and the engine then resends its data in packets that need no fragmentation.
 """
 
 from __future__ import annotations
@@ -19,19 +21,19 @@ from quorate.model.engine import wire
 from quorate.model.ids import SECOND
 
 MAGIC = b"P"
-_NAME_BYTES = 8  # with the end of the incarnation: what a former run left incomplete is of another packet
+# includes the last bytes of the incarnation, so that leftovers of an earlier run belong to a different packet
+_NAME_BYTES = 8
 _RUN_BYTES = 2
 _HEAD = struct.Struct(f">cBB{_NAME_BYTES}s")
-_PARTS_MAX = 40  # the largest packet in the smallest parts; releases that do not measure the MTU take 16
-UNDER_WAY_MAX = (
-    64  # packets of one sender that are not complete: more than a burst has, because datagrams may overtake each other
-)
-BYTES_MAX = 4 * 1024 * 1024  # of all senders
+# enough for the largest packet in the smallest parts; releases that do not measure the MTU accept 16
+_PARTS_MAX = 40
+UNDER_WAY_MAX = 64  # incomplete packets per sender; more than in a burst, because datagrams may be reordered
+BYTES_MAX = 4 * 1024 * 1024  # across all senders
 LIFE_NS = 2 * SECOND
 
 
 def cut(packet: bytes, room: int) -> list[bytes]:
-    """Cut a packet into parts that each fit into a datagram. `room`: the bytes of a datagram."""
+    """Split a packet into parts of at most `datagram_bytes` each. A packet that fits is returned whole."""
     if len(packet) <= room:
         return [packet]
     name = packet[wire.HEADER_BYTES - _NAME_BYTES : wire.HEADER_BYTES]
@@ -43,12 +45,12 @@ def cut(packet: bytes, room: int) -> list[bytes]:
 
 
 def is_of(incarnation: int, run: int) -> bool:
-    """Whether a part whose name has this `run` can be of the incarnation."""
+    """Return whether `run`, the first bytes of a part's name, matches the last bytes of the incarnation."""
     return incarnation & (1 << 8 * _RUN_BYTES) - 1 == run
 
 
 class _Packet:
-    """One that is not complete."""
+    """A packet whose parts have not all arrived."""
 
     __slots__ = ("began_at", "count", "shares", "size")
 
@@ -63,16 +65,21 @@ _NOTHING: dict[bytes, _Packet] = {}
 
 
 class Assembler:
-    """Puts the parts together, of all senders. Whoever has most loses his oldest packet where there is no room for more."""
+    """Reassembles the packets of all senders. When memory runs out, the sender that uses the most loses its oldest
+    packet.
+    """
 
     def __init__(self) -> None:
-        self._senders: dict[Hashable, dict[bytes, _Packet]] = {}  # the oldest first
+        self._senders: dict[Hashable, dict[bytes, _Packet]] = {}  # each sender's packets by name, oldest first
         self._look_at = 0
         self.held = 0  # bytes
 
     def take(self, sender: Hashable, part: bytes, now: int, may_come: Callable[[int, int], bool]) -> bytes | None:
-        """The whole packet, when this was its last missing part. `may_come`: asked with the first part of each, for the end of its sender's
-        incarnation and its sequence."""
+        """Add a part. Return the whole packet if this was the last missing part, and None otherwise.
+
+        For the first part of each packet, `is_expected` is called with the last bytes of the sender's incarnation and
+        the sequence number.
+        """
         if len(part) <= _HEAD.size:
             return None
         _, place, count, name = _HEAD.unpack_from(part)
@@ -87,7 +94,7 @@ class Assembler:
             found = self._senders.setdefault(sender, {})[name] = _Packet(count, now)
         if (
             count != found.count or place >= count or place in found.shares
-        ):  # the first counts: nobody can put another in its place
+        ):  # the first copy of a part wins, so it cannot be replaced by a forgery
             return None
         found.shares[place] = part[_HEAD.size :]
         found.size += len(part)
@@ -101,7 +108,7 @@ class Assembler:
         return None
 
     def forget(self, now: int) -> None:
-        """What has been under way for too long: a part of it was lost."""
+        """Drop packets that have been incomplete for too long, because one of their parts was lost."""
         if now < self._look_at:
             return
         self._look_at = now + LIFE_NS // 2

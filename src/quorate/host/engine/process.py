@@ -1,4 +1,6 @@
-"""What every engine process does alike around its loop: arguments, signals, real-time scheduling, the end."""
+"""What both engine processes share around their main loop: the command line, signals, real-time scheduling and
+shutdown.
+"""
 
 from __future__ import annotations
 
@@ -19,16 +21,19 @@ EXIT_CONFIGURATION = 78
 
 
 class Turning(Protocol):
+    """An engine whose `turn` runs one iteration of its main loop."""
+
     def watch_signals(self, wakeups: socket.socket) -> None:
-        """Bytes that come here end the wait of a turn (see signal.set_wakeup_fd)."""
+        """Watch the signal wake-up socket, so that a signal interrupts the wait in `turn` (see signal.set_wakeup_fd)."""
 
     def turn(self) -> None: ...
 
 
 def cannot_start(error: Exception, log: Log, chosen: settings.Settings) -> int:
+    """Log and record a startup error, and return the exit code."""
     log.write("critical", "cannot-start", {"error": str(error)})
     last_exit.record(places.places(chosen).run, str(error))
-    if chosen.log_file:  # whoever started this looks at the terminal first
+    if chosen.log_file:  # the user who started the process checks the terminal first
         print(error, file=sys.stderr)
     return EXIT_CONFIGURATION
 
@@ -40,8 +45,11 @@ def turn_until_stopped(
     hang_up: Callable[[], None] | None = None,
     rehearse: Callable[[], None] | None = None,
 ) -> str:
-    """Turns until SIGTERM or SIGINT, whose name is returned. SIGHUP opens the log again and calls `hang_up`, between two
-    turns. `begin` is called when all is set up. `rehearse`: uses all that the process needs of large libraries (`host/realtime`)."""
+    """Run the engine's loop until SIGTERM or SIGINT arrives, and return the signal's name.
+
+    `begin` is called once everything is set up. On SIGHUP, the log is reopened and `hang_up` is called between two
+    iterations. `rehearse` exercises everything that the process needs from large libraries (see `host/realtime`).
+    """
     realtime.name_process("quorate-engine")
     stops: list[str] = []
     hang_ups: list[int] = []
@@ -68,7 +76,7 @@ def turn_until_stopped(
 
 
 def main(run: Callable[[settings.Settings, bool], int], tolerant: str, arguments: list[str] | None) -> int:
-    """The command line of an engine; `tolerant` says what that option means for it."""
+    """Parse an engine's command line and call `run`. `tolerant_help` is the help text of `--tolerant` for this engine."""
     parser = argparse.ArgumentParser(prog="quorate-engine", description="The group layer's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument("--tolerant", action="store_true", help=tolerant)

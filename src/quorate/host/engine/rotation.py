@@ -1,18 +1,25 @@
-"""Changing the cluster's key without a stop: with which key epoch to send, which to accept, and for whom to wait.
+"""Online rotation of the cluster key: decides which key epoch to send with, which epochs to accept, and which peers to
+wait for.
 
-Decided here, from what is heard: nothing is read, sealed or sent (that is the engine process), and no secret is known. A
-key file holds one key, or two while a key is being changed, the older and the newer epoch.
+An epoch is a key's generation number. The key file holds one key or, during a rotation, the older and the newer one.
+This module decides only from the packets received. It knows no secret, and the engine process does all reading,
+encrypting and sending.
 
-* An engine that has both accepts both and sends with the older; once a second it sends a probe (a `Challenge`) with the
-  newer. Who can open it answers under the same epoch, and so has been seen to hold it.
-* When all configured peers have been seen to hold the newer, or one that is heard sends with it already, it sends with that.
-* A file without the older key ends the change: the engine sends with the newer at once (unless a peer that is up has not got
-  it: then the file is refused), and goes on accepting the older from those who still send with it. When none does, it is
-  dropped.
-* A peer goes forward only: once it sends with the newer, packets of that run with the older are void.
+* An engine with both keys accepts both and sends with the older. Once a second it sends a probe (a `Challenge`) with
+  the newer. A peer that can decrypt the probe answers with the same epoch, which proves that it holds that key.
 
-A file that cannot be used leaves the running keys in use. Sequence numbers go on across epochs, so one replay window for
-each peer, run and link covers them all.
+* The engine switches to the newer key when all configured peers are known to hold it, or when a live peer already sends
+  with it.
+
+* A key file without the older key finishes the rotation. The engine sends with the newer key at once, unless a live
+  peer lacks it, in which case the file is refused. It accepts the older key until no peer sends with it any more, and
+  then drops it.
+
+* A peer only moves forward. Once it sends with the newer key, packets with the older key from the same incarnation (run
+  of its engine) are invalid.
+
+If the file cannot be used, the running keys stay in use. Sequence numbers continue across epochs, so one replay window
+per peer, incarnation and link covers all epochs.
 """
 
 from __future__ import annotations
@@ -25,15 +32,15 @@ from quorate.model.engine import control as engine_control
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 
-TELL_NS = 60 * SECOND
+TELL_NS = 60 * SECOND  # minimum time between log messages about a rotation that is waiting
 
 
 class SeenEpochs(msgspec.Struct):
-    """The key epochs that were seen in a peer's present run. 0: nothing yet."""
+    """The key epochs seen from a peer's current incarnation. 0 means none yet."""
 
     incarnation: int = 0
-    sends: int = 0
-    holds: int = 0
+    sends: int = 0  # the epoch of its ordinary packets
+    holds: int = 0  # the newest epoch that it is known to have
 
 
 class RotationNote(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,8 +51,11 @@ class RotationNote(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Rotation:
-    """Decides which keys the engine accepts and sends with, while the key is being changed. `peers`: names by node id. `epochs`: of the key
-    file, newest first."""
+    """Decides which keys the engine accepts and sends with during a key rotation.
+
+    `peers` maps node IDs to names. `epochs` are those of the key file, newest first. In the methods, `up` is the set of
+    peers from which packets currently arrive.
+    """
 
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
         self._names = dict(peers)
@@ -56,7 +66,7 @@ class Rotation:
         self._told_at = 0
 
     def follow(self, peers: Mapping[int, str]) -> None:
-        """Take these as the peers from now on."""
+        """Replace the set of peers."""
         self._names = dict(peers)
         self.seen = {peer: self.seen.get(peer) or SeenEpochs() for peer in peers}
 
@@ -73,12 +83,15 @@ class Rotation:
         return self.sends != self.newest
 
     def is_past(self, peer: int, incarnation: int, epoch: int) -> bool:
-        """Whether this run of the peer sends with a newer key already."""
+        """Return whether this incarnation of the peer already sends with a key newer than `epoch`."""
         seen = self.seen[peer]
         return seen.incarnation == incarnation and seen.sends != 0 and authkey.is_newer(seen.sends, epoch)
 
     def heard(self, peer: int, incarnation: int, epoch: int, is_probe: bool) -> None:
-        """An authentic and fresh packet; `is_probe`: Challenge or its answer, which may be ahead of what it sends with."""
+        """Record an authentic, fresh packet from a peer.
+
+        `is_probe` is true for a Challenge or its answer, which may use a newer epoch than the peer's ordinary packets.
+        """
         seen = self.seen[peer]
         if seen.incarnation != incarnation:
             seen.incarnation, seen.sends, seen.holds = incarnation, 0, 0
@@ -88,7 +101,9 @@ class Rotation:
             seen.sends = epoch
 
     def tick(self, up: Collection[int], now: int) -> list[RotationNote]:
-        """Take the next steps of a change of the key. Called once a second while a key is being changed. `up`: peers that are heard."""
+        """Advance the rotation, and return the messages to log. This is called once a second while a rotation is in
+        progress.
+        """
         told: list[RotationNote] = []
         waited = self._without(self.newest, self._names)
         if self.wants_probe and (not waited or any(self.seen[peer].sends == self.newest for peer in up)):
@@ -111,8 +126,11 @@ class Rotation:
         return now - self._told_at >= TELL_NS
 
     def behind(self, up: Collection[int]) -> tuple[int, ...]:
-        """Peers that are not known to use the newest key: until it is sent with, all that have not been seen to hold it; then
-        those that are heard and send with another."""
+        """Return the peers that are not known to use the newest key.
+
+        Until this node sends with that key, these are all peers not known to hold it. Afterwards they are the live
+        peers that send with another key.
+        """
         if not self.is_under_way:
             return ()
         if self.wants_probe:
@@ -123,7 +141,7 @@ class Rotation:
         )
 
     def _without(self, epoch: int, peers: Collection[int]) -> list[str]:
-        """The names of those peers that have not been seen to hold an epoch, or a newer one."""
+        """Return the names of the peers that are not known to hold this epoch or a newer one."""
         return [
             self._names[peer]
             for peer in sorted(peers)
@@ -134,9 +152,11 @@ class Rotation:
         return bool(self.seen[peer].holds) and authkey.is_newer(self.seen[peer].holds, epoch)
 
     def reload(self, epochs: tuple[int, ...], up: Collection[int], now: int) -> str:
-        """The key file now has these, newest first. Why it is refused (a sentence's end), or nothing."""
+        """Apply the epochs of a reloaded key file, newest first. Return why the file is refused (the end of a
+        sentence), or "" on success.
+        """
         if not set(epochs) & set(self.accepts):
-            if not up:  # nobody can be lost
+            if not up:  # no peer is in contact, so none can be lost
                 self.begin_anew(epochs)
                 return ""
             return (
@@ -160,7 +180,7 @@ class Rotation:
         return ""
 
     def begin_anew(self, epochs: tuple[int, ...]) -> None:
-        """Begin again with these keys alone, as after a restart."""
+        """Start over with only these keys, as after a restart."""
         self._file = self.accepts = epochs
         self.sends = epochs[-1]
 

@@ -1,14 +1,15 @@
-"""Authentication and encryption of every packet: AES-256-GCM under a key of its own for each run of an engine.
+"""Authenticates and encrypts ("seals") every packet with AES-256-GCM, using a separate key for each run of an engine.
 
-The key is derived (HKDF) from the cluster's secret for each sender, incarnation (128 random bits) and key epoch; the
-cluster's name is bound in. The nonce is link and sequence, the clear header is associated data. Whether an authentic
-packet is also fresh, `core/messaging/replay` decides.
+The key is derived with HKDF from the cluster's secret, the cluster's name, the sender, its incarnation (128 random bits
+that identify the run) and the key epoch (the secret's generation number). The nonce consists of the link number and the
+sequence number. The cleartext header is the associated data. `core/messaging/replay` decides whether an authentic
+packet is also fresh.
 
-While a key is being changed several epochs are accepted and one is sent with (`host/engine/rotation` says which). Sequence numbers
-go on across epochs.
+During a key rotation, several epochs are accepted and one is used for sending (`host/engine/rotation` decides which).
+Sequence numbers continue across epochs.
 
-Bounds: the keys of 64 runs that never proved themselves are kept, and at most 200 a second are derived, so that packets
-with invented incarnations cost little; above that they are dropped unread.
+Bounds: keys are cached for at most 64 unverified incarnations, and at most 200 keys are derived per second, so packets
+with made-up incarnations cost little. Beyond that rate they are dropped without decryption.
 """
 
 from __future__ import annotations
@@ -35,7 +36,9 @@ _CipherKey = tuple[int, int, int]  # source, incarnation, key epoch
 
 
 class SealBroken(Exception):
-    """A packet was not made with our key for this cluster, or is damaged. `code` is that of the Diagnosis; "" is not worth one."""
+    """A packet is damaged, or was not sealed with this cluster's key. `code` is the code for the Diagnosis, or "" if
+    none should be reported.
+    """
 
     def __init__(self, code: str) -> None:
         super().__init__(code)
@@ -43,7 +46,7 @@ class SealBroken(Exception):
 
 
 class Seal:
-    """Seals what this node sends and opens what it receives."""
+    """Encrypts the packets that this node sends, and decrypts those that it receives."""
 
     def __init__(self, keys: Iterable[AuthKey], cluster: str, node: int, incarnation: int) -> None:
         ordered = tuple(keys)
@@ -57,6 +60,7 @@ class Seal:
         self._sequences: dict[int, int] = {}
         self._admitted: dict[_CipherKey, AESGCM] = {}
         self._runs: dict[int, int] = {}  # the admitted incarnation of each peer
+        # ciphers of incarnations that are not admitted yet, least recently used first
         self._strangers: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
         self._second = -1
         self._derived = 0
@@ -67,12 +71,12 @@ class Seal:
         return dict(self._secrets)
 
     def send_with(self, epoch: int) -> None:
-        """Send with this epoch from now on. It is one of those that are accepted."""
+        """Send with this epoch from now on. It must be one of the accepted epochs."""
         assert epoch in self._secrets
         self._epoch = epoch
 
     def accept(self, keys: Iterable[AuthKey], epochs: Iterable[int]) -> None:
-        """Accept only these epochs from now on: with the secrets of `keys`, or those known already."""
+        """Accept only these epochs from now on. Their secrets come from `keys` or are already known."""
         known = self._secrets | {key.epoch: key.secret for key in keys}
         self._secrets = {epoch: known[epoch] for epoch in epochs}
         self._own = {epoch: cipher for epoch, cipher in self._own.items() if epoch in self._secrets}
@@ -82,8 +86,10 @@ class Seal:
             del self._strangers[old]
 
     def seal(self, link: int, body: bytes, version: int = wire.VERSION_OLDEST, epoch: int = 0) -> bytes:
-        """The datagram for one link; the same bytes may go to several peers. `version`: in which the body is written;
-        `epoch` 0: as `send_with` says."""
+        """Encrypt `body` and return the datagram for one link. The same bytes may be sent to several peers.
+
+        `version` is the wire version in which the body is encoded. `epoch` 0 selects the epoch set by `send_with`.
+        """
         epoch = epoch or self._epoch
         cipher = self._own.get(epoch)
         if cipher is None:
@@ -102,7 +108,7 @@ class Seal:
         return header + cipher.encrypt(_nonce(link, sequence), body, header)
 
     def open(self, header: wire.Header, datagram: bytes, now: int) -> bytes:
-        """The body. Raises SealBroken."""
+        """Authenticate and decrypt a datagram, and return its body. Raises SealBroken."""
         key = (header.source, header.incarnation, header.key_epoch)
         cipher = self._admitted.get(key)
         known = cipher is not None
@@ -115,12 +121,13 @@ class Seal:
         except InvalidTag:
             raise SealBroken("garbage" if known else "wrong-key") from None
         if not known and self._runs.get(header.source) == header.incarnation:
-            self._admitted[key] = self._strangers.pop(key)  # an admitted run under another epoch
+            self._admitted[key] = self._strangers.pop(key)  # an admitted incarnation with a different epoch
         return body
 
     def admit(self, header: wire.Header) -> None:
-        """The incarnation has proved that it lives: keep its key apart from those of strangers, forget its
-        forerunner's."""
+        """Admit an incarnation that has proved to be live: move its key out of the unverified cache, and drop its
+        predecessor's keys.
+        """
         key = (header.source, header.incarnation, header.key_epoch)
         for old in [old for old in self._admitted if old[0] == key[0] and old[1] != key[1]]:
             del self._admitted[old]
@@ -130,6 +137,7 @@ class Seal:
             self._admitted[key] = cipher
 
     def _stranger(self, key: _CipherKey, now: int) -> AESGCM:
+        """Return the cipher for a key that is not admitted yet. Derive it if necessary and the rate limit allows."""
         cipher = self._strangers.get(key)
         if cipher is not None:
             self._strangers.move_to_end(key)
@@ -153,11 +161,11 @@ class Seal:
 
 
 def rehearse() -> None:
-    """Does once what an engine asks of the cryptographic libraries while it runs."""
+    """Exercise once everything that a running engine needs from the cryptographic libraries."""
     key = AuthKey(epoch=1, secret=bytes(32))
     authkey.parse(authkey.render((key,)), "")
     seal = Seal((key,), "", 1, 1)
-    for size in range(1, wire.PACKET_BYTES_MAX, 37):  # long packets and odd ends have code of their own
+    for size in range(1, wire.PACKET_BYTES_MAX, 37):  # long packets and odd lengths take separate code paths
         packet = seal.seal(0, bytes(size))
         header = wire.unpack_header(packet)
         assert seal.open(header, packet, 0) == bytes(size)

@@ -1,1 +1,1 @@
-"""The manager process, and what it does with this machine: its socket, its disk, its looks at the network."""
+"""The manager process and its interfaces to this machine: its socket, its storage and its network probes."""

@@ -1,8 +1,8 @@
-"""The manager's look at the nodes that are not in the cluster: whether anything shows that they are alive, such as an echo or a refused
-heartbeat.
+"""Collects signs of life from nodes that are not in the cluster, such as an echo reply or a refused heartbeat.
 
-While a node is away, its addresses are asked for an echo every two seconds; what the engine says of its packets and links is noted. All
-members are told (`core/manager/signs`). Nothing is decided here.
+While a node is offline, its addresses are pinged about every two seconds, and the engine's reports about its packets
+and links are recorded. The signs are published to all members as a node attribute (`core/manager/signs`). Nothing is
+decided here.
 """
 
 from __future__ import annotations
@@ -26,11 +26,12 @@ from .own_attributes import OwnWord
 
 LOOK_SECONDS = 1.0
 PAUSE_SECONDS = 1.5
-REFUSED_NS = 3 * SECOND  # a kernel may refuse one packet in a second only
-STEADY_NS = SECOND  # a group that has just changed may still lose what is said
+REFUSED_NS = 3 * SECOND  # how long a refusal counts as a sign; a kernel may send only one such error per second
+STEADY_NS = SECOND  # wait this long after a membership change, when messages may still be lost
 AGAIN_NS = 20 * SECOND
-PACKETS_NS = 12 * SECOND  # the engine tells of them every ten seconds
-_OF_THE_NETWORK = (  # no sign of a peer's life
+# how long a received packet counts as a sign; the engine reports them every ten seconds
+PACKETS_NS = 12 * SECOND
+_OF_THE_NETWORK = (  # diagnoses that are not a sign of life from a peer
     "send-error",
     "not-open",
     "one-way",
@@ -47,7 +48,7 @@ Ask = Callable[[Collection[str]], Awaitable[set[str]]]
 
 
 async def answering(addresses: Collection[str]) -> set[str]:
-    """The addresses that answer an echo."""
+    """Ping the addresses, and return those that reply."""
     try:
         seen = await echo.ask(list(addresses), LOOK_SECONDS)
     except ProbeError:
@@ -56,8 +57,10 @@ async def answering(addresses: Collection[str]) -> set[str]:
 
 
 class LifeLook:
-    """Looks whether the machines of absent nodes still answer on the network. `on_event` is given what the engine says; lives in the
-    manager's loop."""
+    """Checks whether the machines of absent nodes still respond on the network.
+
+    It runs in the manager's event loop. `on_event` must be called with the engine's events.
+    """
 
     def __init__(
         self,
@@ -73,14 +76,14 @@ class LifeLook:
         self._word = OwnWord(ATTRIBUTE, post, private=True)
         self._ask = ask
         self._now = now
-        self._members: tuple[int, ...] | None = None  # None: no view yet
+        self._members: tuple[int, ...] | None = None  # None before the first membership view
         self._changed_at = self._said_at = 0
-        self._up: set[tuple[str, str]] = set()
-        self._told: dict[tuple[str, str], tuple[int, Sign]] = {}  # by node and kind: until when it counts
+        self._up: set[tuple[str, str]] = set()  # (node, link) pairs that the engine reports as up
+        self._told: dict[tuple[str, str], tuple[int, Sign]] = {}  # (expiry time, sign), by node and kind
         self._task: asyncio.Task[None] | None = None
 
     def begin(self, former: LifeLook | None = None) -> None:
-        """Begin to watch. `former`: the one for the settings before."""
+        """Start watching. `previous` is the instance for the previous settings, whose state is taken over."""
         if former is not None:
             self._members, self._up, self._word = former._members, former._up, former._word
             self._word.forget()
@@ -121,6 +124,7 @@ class LifeLook:
             await asyncio.sleep(PAUSE_SECONDS)
 
     async def look(self) -> None:
+        """Collect the signs of life of all absent nodes, and publish them."""
         members = self._members
         if members is None or self._now() < self._changed_at + STEADY_NS:
             return
@@ -140,22 +144,23 @@ class LifeLook:
         found = [Sign(kind="answers", node=places[each][0], link=places[each][1], address=each) for each in answers]
         found += [Sign(kind="heard", node=name, link=link) for name, link in self._up if name in away]
         found += [sign for until, sign in self._told.values() if sign.node in away and now < until]
-        own: set[str] = set()  # what this machine does itself shows nobody else's life
+        own: set[str] = set()  # this machine's own addresses say nothing about another node
         for address in {each.address for each in found if each.address and each.link in self._links}:
             if await asyncio.to_thread(echo.is_own, address):
                 own.add(address)
         return iter([each for each in found if each.address not in own])
 
 
-# Hears that a peer's kernel refuses heartbeats: its machine is alive, and no engine runs there.
-# A kernel answers what is sent to a port without a process by an ICMP error (port unreachable), a machine without power by nothing, and
-# one whose engine hangs by nothing either. Heartbeats go on to a lost peer, so there is such an error at least once a second. It is read
-# from a raw socket, because it belongs to the engine's or Corosync's own sockets. Where there is none (no root, a firewall that drops
-# them, a multicast or serial link) nothing is told, and such a peer is taken for dead a little sooner.
-# What counts: an error from the peer's own address about a packet from this node's address of that link to the port of that link.
+# Detecting that a peer's kernel refuses heartbeats, which means that its machine is alive but runs no engine. A kernel
+# answers a packet to a closed port with an ICMP error (port unreachable). A machine without power sends nothing, and
+# neither does one whose engine hangs. Heartbeats to a lost peer continue, so such an error arrives at least once a
+# second. It is read from a raw socket, because it is addressed to the sockets of the engine or of Corosync. If no error
+# can be seen (no root, a firewall drops it, a multicast or serial link), nothing is reported, and the peer is
+# considered dead a little sooner. An error counts only if it comes from the peer's own address, and concerns a packet
+# from this node's address on that link to the link's port.
 
 
-GAP_NS = SECOND // 2  # one word in so long for each peer
+GAP_NS = SECOND // 2  # minimum time between reports for one peer
 _UNREACHABLE, _PORT = 3, 3  # RFC 792
 _UNREACHABLE6, _PORT6 = 1, 4  # RFC 4443
 _ICMP_FILTER, _ICMP6_FILTER, _SOL_RAW = 1, 1, 255  # linux/icmp.h, linux/icmpv6.h
@@ -163,12 +168,14 @@ _UDP = 17
 _PACKETS_PER_TURN = 64
 _PACKET_MAX = 2048
 
-Place = tuple[str, str, int]  # own address, the peer's, port
+Place = tuple[str, str, int]  # local address, peer's address, port
 
 
 class Refusals:
-    """Listens for the ICMP errors by which a peer's kernel refuses heartbeats. Lives in the manager's loop. `post` is given a Diagnosis
-    with the peer."""
+    """Listens for the ICMP errors with which a peer's kernel refuses heartbeats.
+
+    It runs in the manager's event loop, and calls `post` with a Diagnosis that names the peer.
+    """
 
     def __init__(
         self, settings: Settings, post: Callable[[group.Diagnosis], None], now: Callable[[], int] = clock.now
@@ -187,7 +194,7 @@ class Refusals:
                     self._places[own, _plain(link.addresses[node.name]), link.port] = (node.id, link.name)
 
     def begin(self) -> str:
-        """Why nothing can be heard, or nothing."""
+        """Open the raw sockets. Return why that failed, or "" on success."""
         for version in sorted({ip_address(own).version for own, _, _ in self._places}):
             try:
                 made = _open(version)
@@ -208,7 +215,7 @@ class Refusals:
             try:
                 data, sender = made.recvfrom(_PACKET_MAX)
             except OSError:
-                return  # nothing more
+                return  # no more packets
             place = refused(data) if version == 4 else refused6(data)
             if place is not None and place[1] == _plain(str(sender[0])):
                 self._hear(place)
@@ -225,7 +232,9 @@ class Refusals:
 
 
 def refused(packet: bytes) -> Place | None:
-    """Read an IPv4 packet with an ICMP error: who sent what was refused, to whom, to which port."""
+    """Parse an IPv4 packet with an ICMP port-unreachable error. Return the refused packet's source, destination and
+    port, or None.
+    """
     if len(packet) < 20:
         return None
     inner = packet[(packet[0] & 15) * 4 :]
@@ -239,7 +248,7 @@ def refused(packet: bytes) -> Place | None:
 
 
 def refused6(packet: bytes) -> Place | None:
-    """The same of an ICMPv6 message, which comes without its header."""
+    """Parse an ICMPv6 message as `parse_refusal` does. The message arrives without its IP header."""
     if len(packet) < 8 + 40 + 4 or packet[0] != _UNREACHABLE6 or packet[1] != _PORT6:
         return None
     quoted = packet[8:]

@@ -1,14 +1,18 @@
-"""The manager process, `quorated`: an asyncio loop that drives `core/manager`'s Manager and carries its effects out.
+"""The manager process, `quorated`: an asyncio loop that drives the state machine `Manager` (`core/manager`) and
+executes its effects.
 
-asyncio, because agents (processes, D-Bus) and many clients wait here at once; nothing in this process is bound to the
-heartbeat's punctuality. What takes long is elsewhere: fsync in the storage thread, scheduling in the worker, heartbeats
-in the engine. The loop stamps shared memory every 250 ms; when it has stalled too long the engine reports the manager
-absent and the supervisor kills it. No turn of the loop is longer than that but for a single event, and `AtWork` stamps during a long one.
+It uses asyncio because it waits for agents (processes, D-Bus) and many clients at once, and nothing here has to be as
+punctual as a heartbeat. Slow work happens elsewhere: fsync in the storage thread, scheduling in the worker process, and
+heartbeats in the engine process.
 
-Events are queued and handled one after the other; the effects of one are carried out, in order, before the next event.
+The loop updates a liveness timestamp (`stamp`) in shared memory every 250 ms. If it stalls for too long, the engine
+reports the manager as absent and the supervisor kills it. No iteration of the loop takes longer than 250 ms unless a
+single event does, and `AtWork` updates the timestamp during such an event.
 
-Exit codes: 0 the node has left (the whole stack may stop), 1 this manager cannot go on (the supervisor starts it
-again), 70 an error of ours, 75 the node must go down but would not, 78 the configuration.
+Events are queued and handled one at a time. The effects of an event are executed in order, before the next event.
+
+Exit codes: 0 the node has left the cluster (the whole stack may stop), 1 this manager cannot continue (the supervisor
+restarts it), 70 internal error, 75 the node had to self-fence but is still up, 78 configuration error.
 """
 
 from __future__ import annotations
@@ -73,7 +77,7 @@ if TYPE_CHECKING:
 
 EXIT_LEFT = 0
 EXIT_AGAIN = 1
-EXIT_NOT_EMPTIED = 3  # it has left, and services may still run
+EXIT_NOT_EMPTIED = 3  # the node has left, but services may still be running
 EXIT_INTERNAL = 70
 EXIT_NODE = 75
 EXIT_CONFIGURATION = 78
@@ -84,13 +88,13 @@ _NODE_ENDS = ("reboot", "off")
 
 
 class StateMachine(Protocol):
-    """The state machine that the daemon drives: `core/manager.Manager`, or a stand-in of the same shape."""
+    """The state machine that the daemon drives: `core/manager.Manager`, or a substitute with the same interface."""
 
     def handle(self, event: events.Outer, now: int) -> list[effects.Effect]: ...
 
 
 class RunsAgents(Protocol):
-    """What runs the agents: `host/agents.AgentRunner`, as far as it is used here."""
+    """The part of the interface of `host/agents.AgentRunner` that the daemon uses."""
 
     def perform(
         self, effect: effects.RunAgent | effects.RunFenceAgent | effects.KillAgent | effects.LoadMetadata
@@ -100,7 +104,7 @@ class RunsAgents(Protocol):
 
 
 class Daemon:
-    """One manager's run. Made inside the running loop; `finished` gives the exit code."""
+    """One run of the manager. Create it inside the running event loop. The future `finished` yields the exit code."""
 
     def __init__(
         self,
@@ -113,7 +117,9 @@ class Daemon:
         looks: Iterable[LocalCheck] = (),
         guards: Guards | None = None,
     ) -> None:
-        """Set the daemon up. `looks`: of the agents. `make_agents` may still add to them."""
+        """Set up the daemon. `checks` are the local checks that belong to the agent runner; `make_agents` may still add
+        to them.
+        """
         self._machine = machine
         self._recorder: Recorder | None = None
         self._settings = chosen
@@ -131,7 +137,7 @@ class Daemon:
         self._timers = Timers()
         self._alarm: asyncio.TimerHandle | None = None
         self._alarm_at = 0
-        self._view = 0  # the members of the view, a bit for each node in the order of the settings
+        self._view = 0  # bitmap of the current members, one bit per node in the order of the settings
         self._facts_file = where.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
         self._troubles = Troubles()
@@ -148,12 +154,13 @@ class Daemon:
         self._alerts = AlertService(
             chosen, where, self._loop, self.post, self._tell_from_thread, self._guards["alerts"]
         )
-        self._remotes: Calls | None = None  # made for the first remote node
+        self._remotes: Calls | None = None  # created when the first remote node is used
         self._ipc = IpcServer(where.manager_socket, self._asked, log)
         self._meeting = Meeting()
         self._engine = EngineClient(where.engine_socket, self._from_engine)
         self._following = Following(chosen.source, where, self._work_by, self.post, self._tell)
-        self._leaving: set[asyncio.Task[None]] = set()  # what was made of former settings
+        # tasks that close the components of the previous settings
+        self._leaving: set[asyncio.Task[None]] = set()
         self._links = LinkWatch(chosen, self._tell)
         self._life = LifeLook(chosen, self.post)
         self._refusals = Refusals(chosen, self._from_engine)
@@ -174,7 +181,7 @@ class Daemon:
         self._next_beat = self._loop.call_soon(self._beat)
 
     def record(self, manager: Manager) -> None:
-        """Record the manager from its first event on."""
+        """Record all of the manager's events, starting with the first."""
         guard = self._guards["recording"]
         self._recorder = guard.call(
             None, Recorder, manager, self._places.state / RECORDING, self._tell_from_thread, guard
@@ -182,9 +189,10 @@ class Daemon:
 
     def start(self, stored: events.StoredState) -> None:
         self._loop.set_exception_handler(self._failed)
-        for number in STOPS:  # for a manager that no supervisor has started with these signals blocked
+        for number in STOPS:  # for a manager that was not started by a supervisor with these signals blocked
             self._loop.add_signal_handler(number, self._asked_to_stop, StopSignal(name=number.name))
-        self._loop.add_reader(self._stop_signals, self._read_stop_signals)  # what came since the fork comes now
+        # signals that arrived since the fork are delivered now
+        self._loop.add_reader(self._stop_signals, self._read_stop_signals)
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
         self._at_work.begin()
@@ -206,20 +214,20 @@ class Daemon:
         )
 
     def post(self, event: events.Outer) -> None:
-        """Queue an event; it is handled before the loop turns to anything else, never inside another event."""
+        """Queue an event. It is handled before the loop does anything else, and never inside another event."""
         self._inbox.put(event)
         if not self._pumping:
             self._pumping = True
             self._loop.call_soon(self._pump)
 
     async def heard(self, remote: str) -> None:
-        """Wait until all that a remote node has said is handled: it may say more."""
+        """Wait until all queued messages of a remote node are handled, so that it may send more."""
         await asyncio.sleep(0)
         while not self._inbox.is_heard(of_remote(remote)) and not self.finished.done():
-            await asyncio.sleep(0)  # the pump runs meanwhile
+            await asyncio.sleep(0)  # `_pump` runs in the meantime
 
     async def close(self) -> None:
-        """Let go of everything; what was to be written is written."""
+        """Close all components, and finish the pending writes."""
         self._at_work.end()
         self._loop.remove_reader(self._stop_signals)
         self._stop_signals.close()
@@ -243,7 +251,9 @@ class Daemon:
             await asyncio.to_thread(self._recorder.close)
 
     def _asked(self, event: events.Event) -> None:
-        """Take a request from the manager's socket. A token is checked here, where the key may be read."""
+        """Handle a request from the manager's socket. Answer tokens of alerts are verified here, because this layer may
+        read the key.
+        """
         checked = self._alerts.checked(event)
         if isinstance(checked, effects.Answer):
             self._ipc.answer(checked.client, checked.answer)
@@ -251,7 +261,9 @@ class Daemon:
             self.post(checked)
 
     def _pump(self) -> None:
-        """Handle what is queued; after some hundred events, or some time, the loop may look at its sockets and give its sign of life."""
+        """Handle queued events. After a few hundred events or a time limit, yield so that the loop can poll its sockets
+        and update the liveness timestamp.
+        """
         until = clock.now() + _TURN_NS
         for _ in range(_EVENTS_PER_TURN):
             if not self._inbox or self.finished.done():
@@ -280,7 +292,9 @@ class Daemon:
             self._end_on(error, f"handling {type(event).__name__}")
 
     def _decide(self, event: events.Outer, now: int) -> None:
-        """Give an event to the core, and carry out its effects. All that the core hears passes here. What ends it is recorded, too."""
+        """Pass an event to the core and execute its effects. Every event for the core passes here, and is recorded even
+        if it crashes the core.
+        """
         try:
             wanted = self._machine.handle(event, now)
         except Exception:
@@ -292,7 +306,7 @@ class Daemon:
         self._carry_out(wanted)
 
     def _failed(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """An exception that reached the loop."""
+        """Handle an exception that reached the event loop."""
         error = context.get("exception")
         if isinstance(error, Exception):
             self._end_on(error, str(context.get("message", "")))
@@ -300,7 +314,9 @@ class Daemon:
             self._log.write("error", "internal-error", {"at": str(context.get("message", ""))})
 
     def _end_on(self, error: Exception, where: str) -> None:
-        """An error of ours: this manager ends, a new one starts from what is stored; others decide about the node."""
+        """Log an internal error and exit. A new manager starts from the stored state, and other components decide what
+        happens to the node.
+        """
         self._log.write("critical", "internal-error", {"at": where})
         for text in traceback.format_exception(error):
             for line in text.splitlines():
@@ -324,12 +340,12 @@ class Daemon:
         self.post(events.FromEngine(event=event))
 
     def _see(self, members: tuple[int, ...]) -> None:
-        """The watchers of the stamp are told at once whom this node sees."""
+        """Publish this node's membership view at once to the readers of the liveness timestamp."""
         self._view = sum(1 << place for place, node in enumerate(self._settings.nodes) if node.id in members)
         self._sign()
 
     def _work_by(self, chosen: settings.Settings) -> None:
-        """The cluster has agreed on other settings."""
+        """Switch to the new settings on which the cluster has agreed."""
         former, self._settings = self._settings, chosen
         if (chosen.arbiters, chosen.nodes) != (former.arbiters, former.nodes):
             self._let_go(self._arbiters.close())
@@ -358,7 +374,7 @@ class Daemon:
         try:
             self._loop.call_soon_threadsafe(self.post, event)
         except RuntimeError:
-            return  # the loop has ended; nobody waits for the answer any more
+            return  # the loop is closed, and nothing waits for the event any more
 
     def _tell_from_thread(self, severity: str, code: str, fields: dict[str, str]) -> None:
         try:
@@ -380,6 +396,9 @@ class Daemon:
         self.post(events.StopAsked(at_once=self._stops > 1, signal=received))
 
     def _carry_out(self, wanted: list[effects.Effect]) -> None:
+        """Execute effects in order. If they self-fence the node, wait only briefly for log messages, which may hang on
+        a disk.
+        """
         ends_node = any(isinstance(effect, effects.StopNode) and effect.how in _NODE_ENDS for effect in wanted)
         for effect in wanted:
             if ends_node and isinstance(effect, effects.Report):
@@ -404,7 +423,8 @@ class Daemon:
                 self._ipc.answer(effect.client, effect.answer)
             case effects.AppendJournal() | effects.SaveState() | effects.SavePromise() | effects.SaveFork():
                 self._writer.put(effect)
-                if _brings_remotes(effect):  # what serves them is loaded before an upgrade replaces the files
+                # import the code for remote nodes before an upgrade replaces the files
+                if _brings_remotes(effect):
                     self._calls()
             case effects.SavePromiseTable():
                 self._writer.put(effect)
@@ -438,8 +458,10 @@ class Daemon:
                 raise TypeError(f"an effect that no driver knows: {type(effect).__name__}")
 
     def _calls(self) -> Calls:
-        """The connections to remote nodes, made at their first use. Most clusters have no remote nodes, and need no cryptography in this
-        process."""
+        """Return the connections to remote nodes, created on first use.
+
+        Most clusters have no remote nodes, and then this process needs no cryptography.
+        """
         if self._remotes is None:
             from quorate.host.remote.calls import Calls
 
@@ -464,6 +486,7 @@ class Daemon:
             self.finished.set_result(code)
 
     def _tell(self, severity: str, code: str, fields: dict[str, str]) -> None:
+        """Log a report, and pass it to the components that track reports."""
         self._log.write(severity, code, fields)
         self._disabled_parts.on_report(code, fields)
         self._troubles.heard(code, fields, clock.now(), clock.wall())
@@ -474,7 +497,9 @@ class Daemon:
             self._log.write("warning", "storage-failed", text)
 
     def _save_facts(self, data: bytes) -> None:
-        """Write the restart facts. If that fails, each beat tries again, because the core sends them only when they change."""
+        """Write the facts that a restarted manager needs. If that fails, every tick retries, because the core sends
+        them only when they change.
+        """
         try:
             places.save_facts(self._facts_file, data)
         except OSError as error:
@@ -487,7 +512,7 @@ class Daemon:
             self._unsaved_facts = None
 
     def _arm(self) -> None:
-        """One alarm of the loop for the earliest timer."""
+        """Keep one timer of the event loop set for the manager's earliest timer."""
         at = self._timers.next_at()
         if self._alarm is not None:
             if at == self._alarm_at:
@@ -511,8 +536,10 @@ class Daemon:
         self._stamp.stamp(clock.now(), self._view)
 
     def _beat(self) -> None:
-        """The sign of life; also finds timers that came due while the machine slept, which asyncio's clock does not
-        see."""
+        """Update the liveness timestamp and run the periodic checks.
+
+        Also fire timers that became due while the machine was suspended, which asyncio's clock does not notice.
+        """
         now = clock.now()
         self._sign()
         self._at_work.turned()
@@ -537,6 +564,7 @@ class Daemon:
 
 
 def _brings_remotes(effect: effects.Effect) -> bool:
+    """Return whether the effect stores a configuration that may contain remote nodes or bundles."""
     if isinstance(effect, effects.SaveState):
         return bool(remote_names(effect.cib))
     return isinstance(effect, effects.AppendJournal) and any(
@@ -551,7 +579,11 @@ def manager_configuration(chosen: settings.Settings) -> ManagerConfiguration:
 def _make_agents(
     chosen: settings.Settings, where: places.Places, log: Log, looks: list[LocalCheck], guards: Guards
 ) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents]:
-    """The runner of agents, after what a former manager left under way has been ended. What looks at the services is added to `looks`."""
+    """Return a factory for the agent runner.
+
+    The factory first kills the actions that a previous manager left running. It adds the checks that monitor services
+    to `checks`.
+    """
     from quorate.host.agents import AgentRunner, AgentSettings
     from quorate.host.keys import remote_key_of
     from quorate.model.files import remote_key
@@ -585,7 +617,7 @@ def _make_agents(
 
 
 async def serve(machine: StateMachine, chosen: settings.Settings, where: places.Places, log: Log) -> int:
-    """Run the manager until the node has left or the manager cannot go on."""
+    """Run the manager until the node has left or the manager cannot continue. Return the exit code."""
     storage = Storage(where.state / "cib", reserve.SIZE)
     try:
         stored = storage.load()
@@ -607,14 +639,15 @@ async def serve(machine: StateMachine, chosen: settings.Settings, where: places.
     try:
         await daemon.close()
         storage.close()
-    except TimeoutError:  # what hangs in the disk would hold this process, and the supervisor waits for its word
+    # a write that hangs on the disk would block a normal exit, and the supervisor waits for the exit code
+    except TimeoutError:
         log.write("critical", "storage-hangs", {"after_s": f"{_LAST_WRITES_SECONDS:g}"})
         os._exit(code)
     return code
 
 
 def run(chosen: settings.Settings) -> int:
-    """The process, once forked or started."""
+    """Run the manager process, and return its exit code."""
     where = places.places(chosen)
     log = Log(chosen.node, "manager", chosen.log_file)
     try:
@@ -635,7 +668,9 @@ def run(chosen: settings.Settings) -> int:
 
 
 def _file_of(chosen: settings.Settings, log: Log) -> settings.Settings:
-    """The core compares what was agreed with what stands in the file."""
+    """Return the settings as written in quorate.toml, which the core compares with the agreed ones. Fall back to
+    `local_settings` on error.
+    """
     try:
         return places.load_settings(Path(chosen.source))
     except (places.PlaceError, settings.SettingsError) as error:
@@ -644,7 +679,7 @@ def _file_of(chosen: settings.Settings, log: Log) -> settings.Settings:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    import argparse  # the supervisor has this module, too, and never asks for arguments
+    import argparse  # imported late: the supervisor also imports this module, and never parses arguments
 
     parser = argparse.ArgumentParser(prog="quorated", description="The manager's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")

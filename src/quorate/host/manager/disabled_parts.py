@@ -1,4 +1,6 @@
-"""Reports the disabled optional parts of a manager: in the log, by an alert, and in the node attribute that the status shows."""
+"""Reports optional parts of the manager that were disabled after an internal error: in the log, with an alert, and in a
+node attribute that the status shows.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +14,13 @@ from quorate.model.words.reports import sentence
 
 from .own_attributes import OwnWord
 
-_NOBODY = -1  # no client waits for the answer
+_NOBODY = -1  # no client waits for the reply
 
 
 class DisabledPartsReport:
-    """Follows the guards of the process and the reports of the core. Call `check` often."""
+    """Tracks which optional parts are disabled, from this process's guards and from the core's reports. Call `check`
+    regularly.
+    """
 
     def __init__(
         self, guards: Guards, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
@@ -27,6 +31,7 @@ class DisabledPartsReport:
         guards.on_fault = self._on_fault
 
     def forget(self) -> None:
+        """Publish the attribute again at the next check. This is called after each membership change."""
         self._has_view = True
         self._attribute.forget()
 

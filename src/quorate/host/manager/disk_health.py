@@ -1,10 +1,12 @@
-"""The manager's look at its node's disks: one that is frozen or has become read-only counts for the health of the node.
+"""The manager's check of its node's disks. A disk that is frozen or has become read-only lowers the node's health.
 
-All members learn it by `#health-disk`, as from Pacemaker's health agents: red for the disks of the system and of services that run here,
-yellow for others. What follows from it is the cluster's `node-health-strategy`.
+The result is published in the node attribute `#health-disk`, as Pacemaker's health agents do. It is red for disks of
+the system and of services that run here, and yellow for other disks. The cluster's `node-health-strategy` determines
+the consequences.
 
-Decided here: a disk is frozen when it has had requests for `FROZEN_NS` and has answered none, or was suspended for so long. Nothing is
-written, and nothing is read from a disk: the kernel's own counters tell it.
+A disk counts as frozen if it has had pending requests for `FROZEN_NS` without completing any, or has been suspended for
+that long. The check does no disk I/O and uses only the kernel's counters.
+
 Source: Documentation/block/stat.rst and Documentation/ABI/stable/sysfs-block-device of Linux.
 """
 
@@ -31,7 +33,7 @@ ATTRIBUTE = "#health-disk"
 EVERY_S = 10.0
 FROZEN_NS = (
     30 * SECOND
-)  # so long a disk may take that only has much to do: the kernel itself gives up a SCSI command after it
+)  # a disk that is merely busy may take this long; the kernel itself aborts a SCSI command after this time
 SYSTEM = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
@@ -39,30 +41,38 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class DiskTrouble(msgspec.Struct, frozen=True, kw_only=True):
-    place: str
-    what: str  # "read-only", "frozen", "suspended": also the end of a code of the log
-    is_needed: bool
+    """A problem with one disk."""
+
+    place: str  # the mount point
+    what: str  # "read-only", "frozen" or "suspended"; also the suffix of the log code
+    is_needed: bool  # the system or a local service uses the disk
 
 
 class Disks:
-    """Finds disks that are frozen or read-only. Call `look` again and again: only several looks show that a disk is frozen. `root`: of the
-    machine."""
+    """Finds disks that are frozen or read-only.
+
+    Call `check` repeatedly, because only several samples can show that a disk is frozen. `root` is the machine's root
+    directory.
+    """
 
     def __init__(self, needed: Iterable[str], root: Path = Path("/")) -> None:
         self._needed = (*SYSTEM, *needed)
         self._root = root
-        self._mounts: list[Mount] = []  # of the last look
-        self._waits: dict[str, tuple[int, int]] = {}  # device -> requests that it had answered, and since when no more
+        self._mounts: list[Mount] = []  # as of the last check
+        # device -> (completed requests, time since which there was no progress)
+        self._waits: dict[str, tuple[int, int]] = {}
 
     def look(self, served: Iterable[str], now: int) -> list[DiskTrouble]:
-        """The troubles of this machine's disks. `served`: places where services of this node have their data."""
+        """Return the problems of this machine's disks. `service_paths` are the paths at which this node's services keep
+        their data.
+        """
         try:
             text = kernel.read_text(self._root / "proc/self/mountinfo")
         except OSError:
             return []
         self._mounts = mounts = list(on_disks(text, self._mounts))
         needed = {found.source for path in (*self._needed, *served) if (found := holding(mounts, path)) is not None}
-        by_disk = {mount.source: mount for mount in reversed(mounts)}  # each once, by its first place
+        by_disk = {mount.source: mount for mount in reversed(mounts)}  # each disk once, with its first mount
         frozen = {source: what for source, mount in by_disk.items() if (what := self._frozen(mount, now))}
         for device in self._waits.keys() - {self._device(mount) for mount in by_disk.values()}:
             del self._waits[device]
@@ -80,7 +90,7 @@ class Disks:
         )
 
     def _frozen(self, mount: Mount, now: int) -> str:
-        """The word for a disk that has stopped answering, "frozen" or "suspended"; "" while it answers."""
+        """Return "frozen" or "suspended" for a disk that has stopped responding, and "" otherwise."""
         device = self._device(mount)
         place = self._root / "sys/dev/block" / device
         try:
@@ -96,19 +106,24 @@ class Disks:
         return "" if now - before[1] < FROZEN_NS else "suspended" if is_suspended else "frozen"
 
     def _device(self, mount: Mount) -> str:
-        """The device number of a mount: that of the source where the file system has no device of its own."""
+        """Return the device number of a mount. If the file system has only an anonymous device, return that of the
+        mount's source.
+        """
         if not mount.device.startswith("0:"):
             return mount.device
         try:
-            number = os.stat(self._root / mount.source.lstrip("/")).st_rdev  # in a file system that is on no disk
+            # the device node is in a file system that is not on a disk
+            number = os.stat(self._root / mount.source.lstrip("/")).st_rdev
         except OSError:
             return mount.device
         return f"{os.major(number)}:{os.minor(number)}"
 
 
 def _is_shut_down(place: str) -> bool:
-    """Whether a file system has shut itself down. XFS shows nothing of it, and refuses everything. The root of a mount is always in memory:
-    no disk is waited for."""
+    """Return whether a file system has shut itself down. XFS does not show this state, and fails every call instead.
+
+    The root of a mount is always in memory, so this does not wait for a disk.
+    """
     try:
         os.stat(place)
     except OSError as error:
@@ -124,8 +139,11 @@ def _read(path: Path) -> str:
 
 
 class DiskHealth:
-    """Watches this node's disks, and reports their health. `places`: where services of this node have file systems mounted. `post` takes
-    what this node says of itself, `tell` is for its log."""
+    """Watches this node's disks and reports their health.
+
+    `service_mounts` returns the mount points of this node's services. `post` receives the updates of the node
+    attribute, and `report` writes to the log.
+    """
 
     def __init__(
         self,
@@ -137,12 +155,13 @@ class DiskHealth:
     ) -> None:
         self._loop, self._disks, self._places, self._tell = loop, disks, places, tell
         self._word = OwnWord(ATTRIBUTE, post)
-        self._known: dict[str, str] = {}  # place -> what is wrong there
+        self._known: dict[str, str] = {}  # mount point -> its problem
 
     def begin(self) -> None:
         self._loop.call_later(EVERY_S, self._turn)
 
     def forget(self) -> None:
+        """Publish the attribute again with the next result. This is called after each membership change."""
         self._word.forget()
 
     def _turn(self) -> None:
@@ -154,10 +173,10 @@ class DiskHealth:
         try:
             self._loop.call_soon_threadsafe(self.seen, found)
         except RuntimeError:
-            return  # the loop has ended
+            return  # the event loop is closed
 
     def seen(self, found: list[DiskTrouble]) -> None:
-        """Report the troubles that a look has found. Called in the loop."""
+        """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
         now = {each.place: each.what for each in found}
         for place, what in now.items():
             if self._known.get(place) != what:
@@ -170,6 +189,6 @@ class DiskHealth:
 
 
 def colour(found: Iterable[DiskTrouble]) -> str | None:
-    """The node's health for these troubles. None: green, which needs no word."""
+    """Return the node's health colour for these problems. None means green, for which no attribute is set."""
     needed = [each.is_needed for each in found]
     return None if not needed else "red" if any(needed) else "yellow"

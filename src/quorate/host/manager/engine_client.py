@@ -1,8 +1,9 @@
-"""The manager's end of the engine's socket: connects, connects again, and says when the engine is gone.
+"""The manager's client for the engine's socket. It connects, reconnects, and reports when the engine is gone.
 
-The manager asks once to `Join`; this is kept until it asks to `Leave`, and sent again whenever the engine has been
-gone or says so itself. While there is no engine each `Submit` is answered by `SubmissionLost`, as the contract of
-engines wants: every submission has one end.
+The engine is the process that provides membership and ordered messages. The manager sends `Join` once. The client keeps
+that request until the manager sends `Leave`, and resends it after every reconnect or when the engine itself reports
+`EngineGone`. While there is no engine, each `Submit` is answered with `SubmissionLost`, because the engine contract
+requires exactly one outcome for every submission.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ _PENDING_MAX = 96 * 1024 * 1024
 
 
 class EngineClient:
+    """A self-reconnecting connection to the engine. `post` receives the engine's events."""
+
     def __init__(self, path: Path, post: Callable[[group.EngineEvent], None]) -> None:
         self._path = path
         self._post = post
@@ -36,7 +39,8 @@ class EngineClient:
         self._join: group.Join | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._closed = False
-        self._links: dict[tuple[int, str], bool] = {}  # what was told of them: (peer, link) -> up
+        # the link states already reported to the manager: (peer, link) -> up
+        self._links: dict[tuple[int, str], bool] = {}
         self._connect()
 
     @property
@@ -54,7 +58,7 @@ class EngineClient:
             return
         try:
             self._writer.put(group.encode(request))
-            if isinstance(request, group.Join):  # before that the engine does not tell of links that change
+            if isinstance(request, group.Join):  # the engine reports no link changes before a Join
                 self._writer.put(group.encode(group.StatusAsked()))
         except frames.FrameTooLong as error:
             self._lose(f"it does not read: {error}")
@@ -64,7 +68,7 @@ class EngineClient:
             self._loop.call_soon(self._flush)
 
     def close(self) -> None:
-        """What was asked is sent before."""
+        """Send the queued requests, and close the connection."""
         self._closed = True
         self._flush()
         if self._retry is not None:
@@ -111,7 +115,7 @@ class EngineClient:
             self.send(self._join)
 
     def _tell_links(self, status: group.EngineStatus) -> None:
-        """What happened to the links before this manager was there to hear of it."""
+        """Report the link changes that happened before this manager was connected."""
         for link in status.links:
             known = self._links.get((link.peer, link.link))
             if known is not link.up:
@@ -120,7 +124,9 @@ class EngineClient:
                 self._post(group.LinkChanged(peer=link.peer, link=link.link, up=link.up, cause=cause))
 
     def _flush(self) -> None:
-        """Write to the engine, once for all that was asked in this turn of the loop: each write wakes the engine, which goes first."""
+        """Write all requests of this loop iteration at once, because each write wakes the engine, which has a higher
+        scheduling priority.
+        """
         self._flushing = False
         if self._connection is None:
             return

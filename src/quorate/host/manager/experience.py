@@ -1,8 +1,8 @@
-"""What this node has seen of its agents and fence devices, kept on its disk: how long agents need (`model/state/durations`), and when each
-node was last fenced.
+"""Statistics that this node keeps on disk: how long its agents take (`model/state/durations`), and when each node was
+last fenced.
 
-`AgentTimes` stands between the manager and what runs the agents. It writes now and then in a thread, and at the end. What is lost with a
-machine is an hour of times.
+`AgentTimes` sits between the manager and the agent runner. It writes its file periodically in a thread, and on exit. A
+machine crash loses at most an hour of measurements.
 """
 
 from __future__ import annotations
@@ -24,8 +24,9 @@ from quorate.host.timers import Loop
 from quorate.model.state import durations
 from quorate.model.state.fencings import MANUAL, NAME, Tried, parse, render, with_outcome
 
+# time until the first write, between writes, and allowed for the write on exit
 FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
-GOOD = (0, 8)  # exit codes of an agent that has done what it was asked for: 8 of a monitor, it runs promoted
+GOOD = (0, 8)  # agent exit codes that mean success; 8 is a monitor's "running promoted"
 
 
 class Runner(Protocol):
@@ -35,8 +36,11 @@ class Runner(Protocol):
 
 
 class AgentTimes:
-    """Measures how long agents take, and keeps the times in a file. `heard` is told of each event before it goes on to `post`; `runs` puts
-    this in front of who runs the agents."""
+    """Measures how long agent actions take, and stores the durations in a file.
+
+    `wrap` places it in front of the agent runner. The runner passes its events to `on_event`, which forwards them to
+    `post`.
+    """
 
     def __init__(self, loop: Loop, state: Path, post: Callable[[ev.Event], None]) -> None:
         self._file = state / durations.NAME
@@ -49,6 +53,7 @@ class AgentTimes:
             self._found = durations.parse(self._file.read_bytes())
 
     def runs(self, runner: Runner) -> AgentTimes:
+        """Forward effects to `runner` from now on, start the periodic writes, and return this object."""
         self._runner = runner
         self._loop.call_later(FIRST_S, self._turn)
         return self
@@ -80,7 +85,7 @@ class AgentTimes:
             self._runner.close()
         writer = threading.Thread(target=self._write, args=(dict(self._found),), name="agent-times", daemon=True)
         writer.start()
-        writer.join(LAST_S)  # a disk that hangs holds up nobody
+        writer.join(LAST_S)  # a hanging disk must not delay the exit
 
     def _turn(self) -> None:
         if self._is_changed:
@@ -89,23 +94,28 @@ class AgentTimes:
         self._loop.call_later(EVERY_S, self._turn)
 
     def _write(self, found: durations.Durations) -> None:
-        with contextlib.suppress(OSError):  # nothing is decided by it, and others say that the disk is full
+        # no decision depends on this file, and other code reports a full disk
+        with contextlib.suppress(OSError):
             atomic_file.write(self._file, durations.render(found), 0o644, durable=False)
 
 
-# Keeps on this node's disk when each node was last fenced and whether it worked (`model/state/fencings`).
-# Only what a device has done counts: neither a person's word nor the end of a wait says that a device works.
+# The record on this node's disk of when each node was last fenced, and whether that worked (`model/state/fencings`).
+# Only fencing by a device counts. A manual confirmation or an expired wait does not show that a device works.
 
 
 _NO_DEVICES = frozenset({MANUAL, WATCHDOG, LAPSE})
 
 
 class FencingRecord:
+    """The file with the latest fencing outcome for each node."""
+
     def __init__(self, state: Path) -> None:
         self._file = state / NAME
 
     def heard(self, code: str, fields: Mapping[str, str], wall: int) -> None:
-        """Note the result of a fencing. Called with every report. Raises OSError when it cannot be kept."""
+        """Record the outcome of a fencing. This is called with every log report. Raises OSError if the file cannot be
+        written.
+        """
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
             self._write(
@@ -130,4 +140,4 @@ class FencingRecord:
             return {}
 
     def _write(self, data: bytes) -> None:
-        atomic_file.write(self._file, data, 0o644, durable=False)  # nothing is decided by it
+        atomic_file.write(self._file, data, 0o644, durable=False)  # no decision depends on this file

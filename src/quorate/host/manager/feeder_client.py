@@ -1,4 +1,8 @@
-"""The manager's end of the memory that it shares with the feeder: it writes the terms, passes on the reports, and checks each start."""
+"""The manager's side of the memory that it shares with the watchdog feeder.
+
+The manager writes the terms under which the watchdog may be fed, passes the feeder's reports to the core, and checks
+before each resource start that it is allowed.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,9 @@ from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renew
 
 
 class FeederClient:
-    """Does nothing until the core has given terms, which it does only in a cluster with a watchdog or an arbiter."""
+    """The manager's client of the watchdog feeder. It is idle until the core sets terms, which happens only with a
+    watchdog or an arbiter.
+    """
 
     def __init__(self, places: Places, post: Callable[[events.Outer], None]) -> None:
         self._post = post
@@ -31,14 +37,16 @@ class FeederClient:
         self._writer.write(msgspec.structs.replace(terms, manager_pid=os.getpid()))
 
     def poll(self) -> None:
-        """Give the core the feeder's report if it has changed."""
+        """Pass the feeder's report to the core if it has changed."""
         state = self._feeder.read() if self._terms is not None else None
         if state is not None and state.report != self._report:
             self._report = state.report
             self._post(events.FeederReported(report=state.report))
 
     def refuses(self, effect: effects.RunAgent) -> bool:
-        """Return whether the agent must not be run. The core is then told so in place of the agent's exit."""
+        """Return whether the agent must not be run. In that case the core gets a refusal event instead of the agent's
+        exit.
+        """
         if self._terms is None or not is_start(effect):
             return False
         refusal = refusal_event(

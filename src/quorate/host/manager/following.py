@@ -1,8 +1,11 @@
 """What the manager's process does once the cluster has agreed on other settings: they are kept, and what it made of the former is made
 anew. The engine is told by the core, the node's other processes find them by themselves (`supervisor/children`).
 
-quorate.toml is looked at every few seconds: when somebody has edited it, the core is told what it says. What it was written from is kept
-beside it, so a file that is merely about to be written anew is no edited one.
+The settings are stored, and the components that were built from the previous ones are recreated. The core notifies the
+engine, and the node's other processes discover the change themselves (`host/supervisor/children`).
+
+quorate.toml is polled every few seconds. If it was edited, its content is passed to the core. The agreed settings from
+which it was last written are stored too, so a file that is only about to be rewritten does not count as edited.
 """
 
 from __future__ import annotations
@@ -22,8 +25,11 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class Following:
-    """Stores the agreed settings, and has the node's processes follow them. `work_by` is called in the loop with the node's settings after
-    each change that was kept, in order."""
+    """Stores the agreed settings, so that the node's processes follow them.
+
+    After each stored change, `on_change` is called in the event loop with the node's new settings. The calls keep the
+    order of the changes.
+    """
 
     def __init__(
         self,
@@ -42,17 +48,20 @@ class Following:
         self._next_look = asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look)
         found = self._read()
         self._is_edited = found is None or found[1]
-        self._between: tuple[str, ...] | None = None  # engines, as they were kept last; None: not known
-        self._is_kept = True  # what was agreed last is on the disk
+        self._between: tuple[str, ...] | None = None  # the engines of a switch, as last stored; None if unknown
+        self._is_kept = True  # the latest agreed settings are on disk
         self._turn = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def take(self, agreed: Agreed, passed: Agreed | None = None) -> None:
-        """Store newly agreed settings. Returns at once; the disk is written off the loop."""
+        """Store newly agreed settings. Return at once; the files are written in a thread.
+
+        `superseded` is a local edit of quorate.toml that the new settings have made obsolete.
+        """
         self._begin(self._take(agreed, passed))
 
     def switch_engine(self, effect: effects.SwitchEngine) -> None:
-        """Store a switch of the engine. Returns at once. The supervisor is told when the disk has it."""
+        """Store a switch of the engine, and notify the supervisor once it is on disk. Return at once."""
         self._begin(self._switch_engine(effect))
 
     def _begin(self, work: Coroutine[None, None, None]) -> None:
@@ -99,7 +108,7 @@ class Following:
         self._is_edited = is_edited
 
     def _read(self) -> tuple[Agreed, bool] | None:
-        """What the file says, and whether somebody has edited it."""
+        """Return the settings in quorate.toml and whether the file was edited, or None if it cannot be read."""
         try:
             file, kept = Agreed.of(places.load_settings(self._config)), kept_settings.kept(self._where.state)
         except (places.PlaceError, SettingsError) as error:

@@ -1,12 +1,14 @@
-"""Finds out why a heartbeat path is silent: looks at the network when a link goes down, and tells the cause in the log.
+"""Diagnoses why a heartbeat path is silent: probes the network when a link goes down, and logs the cause.
 
-It runs beside the manager and decides nothing. A look is taken a token after the link went down (a peer that stops or
-restarts is no riddle), then once a minute while it lasts; only a new cause is told. Where the peer is heard and does not
-hear us, the engine says so again and again, and each look follows such a word: nothing else tells that it has ended. Own
-addresses are looked at after the start and every five minutes, since an address used twice may harm for a long time before
-it is noticed.
+It runs beside the manager and decides nothing. The first probe runs one token timeout after the link went down (a peer
+that stops or restarts needs no diagnosis). It is repeated once a minute while the link is down, and only a new cause is
+logged. If this node receives from a peer that does not receive from it, the engine reports that repeatedly. Each probe
+then follows such a report, because nothing else shows that the fault has ended.
 
-Bounds: four looks at a time, one for each path; each ends within two seconds.
+This node's own addresses are checked for duplicates after startup and every five minutes, because a duplicate address
+can do harm for a long time before it is noticed.
+
+Bounds: four probes at a time, one per path. Each finishes within two seconds.
 """
 
 from __future__ import annotations
@@ -29,24 +31,29 @@ from quorate.model.words.reports import sentence
 
 from .own_attributes import OwnWord
 
-# What the manager has noticed on the network lately, for `quorate doctor`: the newest of each kind, peer and link.
-# A diagnosis of the engine (`wire-...`) is repeated every ten seconds as long as its cause lasts, so an old one is over. The cause of a
-# silent link (`cause-...`) is told once, and holds until the link is up or another cause is found.
+# The network problems that the manager has noticed recently, for `quorate doctor`: the newest for each kind, peer and
+# link. The engine repeats a diagnosis (`wire-...`) every ten seconds while its cause lasts, so an old one has ended.
+# The cause of a silent link (`cause-...`) is reported once, and holds until the link is up or another cause is found.
 
 
-WIRE_NS = 25 * SECOND  # told twice, and no more
+WIRE_NS = 25 * SECOND  # a diagnosis expires after it has missed two repetitions
 KEPT_MAX = 64
 
-_Key = tuple[str, str, str]  # what it is about, peer, link
+_Key = tuple[str, str, str]  # subject, peer, link
 
 
 class Troubles:
+    """The current network problems, collected from the manager's log reports."""
+
     def __init__(self) -> None:
         self._kept: dict[_Key, tuple[int, Trouble]] = {}
-        self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}  # what the other nodes are to know
+        # the faults to publish to the other nodes
+        self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}
 
     def heard(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
-        """Note a trouble of a link, or its end. Called with every report; most are about something else."""
+        """Record that a link problem has begun or ended. This is called with every report, and ignores the unrelated
+        ones.
+        """
         peer, link = fields.get("peer", ""), fields.get("link", "")
         if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.CODES:
             self._faults[code, peer, link] = (now, link_faults.fault_of(diagnosis, link, peer, fields))
@@ -73,12 +80,12 @@ class Troubles:
         self._faults.pop(key, None)
 
     def faults_to_publish(self, now: int) -> list[link_faults.KnownLinkFault]:
-        """Return the present faults that the status shows on all nodes."""
+        """Return the current faults that the status shows on all nodes."""
         self._faults = {key: (at, fault) for key, (at, fault) in self._faults.items() if now - at <= WIRE_NS}
         return [fault for _, fault in self._faults.values()]
 
     def present(self, now: int) -> tuple[Trouble, ...]:
-        """The oldest first."""
+        """Return the current problems, oldest first."""
         return tuple(
             trouble
             for (about, _, _), (at, trouble) in self._kept.items()
@@ -87,7 +94,9 @@ class Troubles:
 
 
 class LinkFaultsReport:
-    """Publishes this node's link faults to the cluster. Call `check` often. `post` takes the event that sets the attribute."""
+    """Publishes this node's link faults to the cluster. Call `check` regularly. `post` receives the event that sets the
+    attribute.
+    """
 
     def __init__(self, troubles: Troubles, post: Callable[[events.Event], None], now: int) -> None:
         self._troubles = troubles
@@ -114,16 +123,18 @@ Sleep = Callable[[float], Awaitable[None]]
 
 
 class _Path(msgspec.Struct):
-    """A peer on a link."""
+    """The state of the path to one peer over one link."""
 
     is_up: bool = False
-    one_way_at: int = 0  # when the engine last said that the peer does not hear us
+    one_way_at: int = 0  # when the engine last reported that the peer does not receive from this node
     told: LinkCause | None = None
     task: asyncio.Task[None] | None = None
 
 
 class LinkWatch:
-    """Looks for the cause when a link is down. `on_event` is given what the engine says; lives in the manager's loop."""
+    """Finds the cause when a link is down. It runs in the manager's event loop. `on_event` must be called with the
+    engine's events.
+    """
 
     def __init__(
         self, settings: Settings, tell: Tell, sleep: Sleep = asyncio.sleep, now: Callable[[], int] = clock.now
@@ -157,7 +168,7 @@ class LinkWatch:
             path = self._path(event.peer, event.link)
             if path is not None:
                 now = self._now()
-                if now - path.one_way_at > WIRE_NS:  # the former fault had ended
+                if now - path.one_way_at > WIRE_NS:  # the previous fault has ended
                     path.told = None
                     self._end_look(path)
                 path.one_way_at = now
@@ -244,7 +255,7 @@ class LinkWatch:
         )
 
     async def _watch_own(self) -> None:
-        """Whether another machine has one of this node's addresses."""
+        """Check periodically whether another machine uses one of this node's addresses."""
         await self._sleep(self._settings.token_ms / 1000)
         while True:
             for link in self._links.values():
@@ -260,7 +271,7 @@ class LinkWatch:
 
 
 async def _echoes(addresses: list[str]) -> set[str] | None:
-    """The addresses that answer an echo; None: nobody could be asked."""
+    """Return the addresses that reply to a ping, or None if no ping could be sent."""
     try:
         seen = await echo.ask(addresses, LOOK_SECONDS)
     except ProbeError:

@@ -1,8 +1,11 @@
-"""The transient attributes in which a manager tells the cluster of its own node, and that everybody counts with: a watchdog that is not
-armed, disks that nothing guards, lost changes of the configuration, and what its services need of memory and processors.
+"""Transient node attributes in which a manager publishes facts about its own node that the other nodes rely on.
 
-Each is said when it changes, once after each start, and after each change of the view: what a former manager has said is not known, and
-who was away from the others has been forgotten by them. The core keeps what it is told until it can be logged.
+They cover a watchdog that is not armed, disk fencing without a watchdog script, lost configuration changes, processes
+that a stop left running, and the memory and CPU usage of the node's services.
+
+An attribute is set when its value changes, once after each start, and after each membership change. A new manager does
+not know what its predecessor published, and the other nodes forget the attributes of a node that was separated from
+them. The core keeps each update until it can be written to the replicated log.
 """
 
 from __future__ import annotations
@@ -29,20 +32,23 @@ from quorate.model.state import left_running
 from quorate.model.state.history import LOST, LOST_TOLD_MAX, NOTE_SUFFIX, parse_note
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, written
 
-_NOBODY = -1  # no client waits for the answer
+_NOBODY = -1  # no client waits for the reply
 _UNSAID = ""
 
 
 class LocalCheck(Protocol):
-    """Looks at something on this node and tells the cluster."""
+    """A check of something on this node whose result is published to the cluster."""
 
     def forget(self) -> None:
-        """What it has said may be lost."""
+        """Forget what was published, because the cluster may have lost it."""
 
 
 class OwnWord:
-    """A transient attribute in which this node says something of itself. `name`: of the attribute. `post` takes the event that sets it.
-    `private`: it is not in the CIB, and changes no plan."""
+    """A transient attribute that this node publishes about itself.
+
+    `name` is the attribute's name. `post` receives the event that sets it. A `private` attribute is not in the CIB and
+    does not affect scheduling.
+    """
 
     def __init__(self, name: str, post: Callable[[events.Event], None], *, private: bool = False) -> None:
         self._name = name
@@ -51,11 +57,13 @@ class OwnWord:
         self._said: str | None = _UNSAID
 
     def forget(self) -> None:
-        """Forget what was said. It may have been lost: what is said next is said in any case."""
+        """Forget the published value, which the cluster may have lost. The next value is then published even if it is
+        unchanged.
+        """
         self._said = _UNSAID
 
     def say(self, value: str | None) -> None:
-        """Set the attribute if its value is new. None: there is nothing to say."""
+        """Set the attribute if the value has changed. None deletes it."""
         if self._said == value:
             return
         self._said = value
@@ -66,16 +74,17 @@ class OwnWord:
         self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=said))
 
 
-# The manager's look at its node's watchdog: the others count on it, so they are told when it could not be armed.
-# They count it for armed until they hear otherwise: it is armed within a moment of each start.
+# The check of this node's watchdog. The other nodes rely on the watchdog, so they are notified if it could not be
+# armed. Until then they assume that it is armed, because it is armed moments after each start.
 
 
 ARMING_NS = 10 * SECOND
 
 
 class WatchdogLook:
-    """Tells the cluster when this node's watchdog is not armed. Call `look(now)` now and then. `post` takes what this node says of itself:
-    a transient attribute."""
+    """Publishes an attribute while this node's watchdog is not armed. Call `check` regularly. `post` receives the
+    attribute updates.
+    """
 
     def __init__(self, run: Path, post: Callable[[events.Event], None]) -> None:
         self._stamp = StampReader(watchdog_stamp_of(run))
@@ -96,9 +105,10 @@ class WatchdogLook:
             self._word.say("1")
 
 
-# Whether this node resets itself when a fence device takes its disks away: the others count on that, so they are told where it does not.
-# fence_scsi and fence_mpath leave a node running, with its addresses. Their script for the watchdog daemon sees that the node's key is
-# gone, and the daemon then resets the machine. It is looked for once such a device is configured.
+# The check that this node resets itself when a fence device revokes its disk access. The other nodes rely on that, so
+# they are notified if it does not. fence_scsi and fence_mpath leave a node running, with its IP addresses. Their script
+# for the watchdog daemon notices that the node's key is gone, and the daemon then resets the machine. The check looks
+# for that script once such a device is configured.
 
 
 GUARD_EVERY_NS = 10 * SECOND
@@ -106,8 +116,10 @@ PID_FILE = "/run/watchdog.pid"  # of the watchdog daemon
 
 
 class DiskGuardLook:
-    """Checks whether this node reboots when a fence agent takes its disks away. `used` hears of each fence agent that is configured,
-    `look(now)` is called now and then."""
+    """Checks whether this node reboots when a fence agent revokes its disk access.
+
+    Call `add_agent` for each configured fence agent, and `check` regularly.
+    """
 
     def __init__(self, post: Callable[[events.Event], None], root: Path = Path("/")) -> None:
         self._word = OwnWord(UNGUARDED, post)
@@ -116,7 +128,7 @@ class DiskGuardLook:
         self._next = 0
 
     def used(self, agent: str) -> None:
-        """Note a fence agent that is configured. `agent` is as the core names it: stonith:fence_scsi."""
+        """Record that a fence agent is configured. `agent` has the core's form, such as stonith:fence_scsi."""
         name = agent.removeprefix("stonith:")
         if name in GUARDS:
             self._agents.add(name)
@@ -142,17 +154,19 @@ class DiskGuardLook:
         return is_running and any(each.name.startswith(script) and os.access(each, os.X_OK) for each in there)
 
 
-# The manager's look at its node's forks: all nodes tell people of changes that were lost here, until somebody has looked.
-# The notes beside the forks say so; whoever looks at a fork settles its note, also while no manager runs. The files are read in a thread:
-# a disk that hangs must not hold up the manager.
+# The check of this node's forks: saved copies of configuration changes that were lost here after a split. All nodes
+# warn about them until an operator has reviewed them. A note beside each fork records that; reviewing the fork updates
+# the note, even while no manager runs. The files are read in a thread, because a hanging disk must not block the
+# manager.
 
 
 LOSSES_EVERY_NS = 2 * SECOND
 
 
 class LossLook:
-    """Tells the cluster about changes that this node has lost in a split. Call `look(now)` now and then. `post` takes what this node says
-    of itself: a transient attribute."""
+    """Publishes the changes that this node has lost in a split. Call `check` regularly. `post` receives the attribute
+    updates.
+    """
 
     def __init__(self, forks: Path, post: Callable[[events.Event], None]) -> None:
         self._forks = forks
@@ -160,14 +174,14 @@ class LossLook:
         self._next = 0
         self._reader: threading.Thread | None = None
         self._found: str | None = (
-            None  # names of what nobody has looked at; None: nothing was ever lost, or not read yet
+            None  # names of the unreviewed forks; None if nothing was ever lost or the notes are not read yet
         )
 
     def forget(self) -> None:
         self._word.forget()
 
     def look(self, now: int) -> None:
-        """Say what the last reading has found, and begin the next one when it is due."""
+        """Publish the result of the last read, and start the next read when it is due."""
         if self._reader is not None and not self._reader.is_alive():
             self._reader = None
             if self._found is not None:
@@ -181,14 +195,14 @@ class LossLook:
         try:
             notes = sorted(path for path in self._forks.iterdir() if path.name.endswith(NOTE_SUFFIX))
             unseen = [path.stem for path in notes if not parse_note(path.read_bytes()).seen_by]
-        except OSError:  # there are none, or one is just being dropped: the next look sees it
+        except OSError:  # there are no forks, or one is just being deleted, which the next check will see
             return
         if notes:
             self._found = " ".join(unseen[-LOST_TOLD_MAX:])
 
 
 class LeftRunningReport:
-    """Reports to the cluster which processes the stops on this node have left running. `post` takes the event that sets the attribute."""
+    """Publishes the processes that stop actions on this node have left running. `post` receives the attribute updates."""
 
     def __init__(self, loop: Loop, left: LeftRunning, post: Callable[[events.Event], None]) -> None:
         self._loop, self._left = loop, left
@@ -203,24 +217,26 @@ class LeftRunningReport:
         self._word.say(self._left.attribute())
 
 
-# The manager's look at what its node's services need of memory and processors. All members are told (`model/state/usage`).
-# Decided here: once a minute, in a thread, and said again only when something has changed by a tenth. The most within a day counts for the
-# question whether a service fits elsewhere: a database that was just started has not used its memory yet.
+# The measurement of the memory and CPU that this node's services use, published to all members (`model/state/usage`).
+# It runs once a minute in a thread, and is republished only when a value has changed by a tenth. Whether a service fits
+# on another node is judged by its peak over a day, because a database that has just started has not used its memory
+# yet.
 
 
 FIRST_S, EVERY_S = 10.0, 60.0
 HOUR_NS, HOURS = 3600 * SECOND, 24
-SMALL_MIB, SMALL_PERCENT = 64, 25  # changes below this are not worth a word
-_KEPT = 0.7  # of the former processor time in the new one: a moment says little
+SMALL_MIB, SMALL_PERCENT = 64, 25  # smaller changes are not published
+_KEPT = 0.7  # weight of the previous CPU usage in the moving average; a single sample says little
 
 
 class Peak:
-    """The most within the last day, by hours."""
+    """The maximum of a value over the last day, in hourly buckets."""
 
     def __init__(self) -> None:
         self._hours: deque[tuple[int, int]] = deque(maxlen=HOURS)
 
     def seen(self, value: int, now: int) -> int:
+        """Add a sample, and return the current peak."""
         hour = now // HOUR_NS
         before = self._hours.pop()[1] if self._hours and self._hours[-1][0] == hour else 0
         self._hours.append((hour, max(value, before)))
@@ -228,8 +244,10 @@ class Peak:
 
 
 class UsageLook:
-    """Measures the memory and processor time that this node's services use. `places`: where each service of this node runs. `post` takes
-    what this node says of itself."""
+    """Measures the memory and CPU time that this node's services use.
+
+    `locations` returns where each of this node's services runs. `post` receives the attribute updates.
+    """
 
     def __init__(
         self,
@@ -245,7 +263,7 @@ class UsageLook:
         self._told: NodeUsage | None = None
         self._spent: dict[
             str, tuple[int, float, float | None]
-        ] = {}  # when it was measured, its processor time then, and how busy it was
+        ] = {}  # by service: time of the last sample, CPU time then, and smoothed CPU usage
         self._peaks: dict[str, Peak] = {}
 
     def begin(self) -> None:
@@ -260,7 +278,7 @@ class UsageLook:
 
     @guarded(None)
     def _measure(self, places: Mapping[str, ServicePlace]) -> None:
-        """Measure the services, in a thread. Instances of a clone on this node are one service."""
+        """Measure the services, in a thread. The instances of a clone on this node count as one service."""
         found: dict[str, Usage] = {}
         for instance, place in places.items():
             if (usage := self._look(place)) is not None:
@@ -270,10 +288,10 @@ class UsageLook:
         try:
             self._loop.call_soon_threadsafe(self.measured, found, *room())
         except (RuntimeError, OSError):
-            return  # the loop has ended, or this machine does not tell
+            return  # the event loop is closed, or the machine's memory figures cannot be read
 
     def measured(self, found: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
-        """Take a measurement, and say it if it differs from the last one. Called in the loop."""
+        """Publish a measurement if it differs from the last published one. This runs in the event loop."""
         now = clock.now()
         services = tuple(
             self._service(name, found.get(name), now) for name in sorted(found.keys() | self._peaks.keys())
@@ -289,7 +307,9 @@ class UsageLook:
         self._loop.call_later(EVERY_S, self._turn)
 
     def _service(self, name: str, usage: Usage | None, now: int) -> ServiceUsage:
-        """One that does not run here any more is told of for a day: it says what another node must have for it."""
+        """Return a service's usage. A service that no longer runs here is reported for another day, to show what a node
+        needs to run it.
+        """
         memory = 0 if usage is None else usage.memory_mib
         peak = self._peaks.setdefault(name, Peak()).seen(memory, now)
         return ServiceUsage(
@@ -309,7 +329,7 @@ class UsageLook:
 
 
 def differs(one: NodeUsage, other: NodeUsage) -> bool:
-    """Whether two measurements differ by more than people would care about."""
+    """Return whether two measurements differ enough to matter to an operator."""
     if [each.name for each in one.services] != [
         each.name for each in other.services
     ] or one.total_mib != other.total_mib:

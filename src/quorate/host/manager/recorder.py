@@ -1,10 +1,12 @@
-"""Records what the manager hears, for `quorate replay`: a ring of files in the state directory.
+"""Records the events that the manager receives, for `quorate replay`, in a ring of files in the state directory.
 
-The loop only puts events into a queue. A thread packs and writes them each second. Every file begins with a checkpoint of the manager; that
-one is taken in the loop, between two events, when the thread says that the file before is full.
+The event loop only puts events into a queue. A thread encodes and writes them once a second. Every file begins with a
+checkpoint of the manager. When the thread reports that the current file is full, the loop takes the next checkpoint
+between two events.
 
-Nothing depends on the recording: whatever goes wrong ends it, with one warning. It goes on when the disk has room for all of it again.
-What the node has something to say about is flushed to the disk at once. Of quiet times a node that loses its power loses the last seconds.
+Nothing depends on the recording, so any failure stops it with one warning. It resumes when the disk has room for a full
+ring again. Events that produce a log message above level info are flushed to disk at once. In quiet periods, a power
+failure loses the last few seconds.
 """
 
 from __future__ import annotations
@@ -29,11 +31,11 @@ from quorate.model.state.recording import FILE_NAME, Frames, Opening
 
 from . import reserve
 
-BYTES_MAX = 64 * 1024 * 1024  # of all files
-FILE_BYTES = 4 * 1024 * 1024  # of the events of one file
+BYTES_MAX = 64 * 1024 * 1024  # all files together
+FILE_BYTES = 4 * 1024 * 1024  # the events in one file
 FILE_NS = 3600 * SECOND
-ROOM = reserve.SIZE  # that is left on the disk in any case
-WAITING_MAX = 50_000  # events that the disk has not taken
+ROOM = reserve.SIZE  # disk space that the recording always leaves free
+WAITING_MAX = 50_000  # events that are not written yet
 _EVERY_S = 1.0
 _AGAIN_S = 600.0
 _END_S = 2.0
@@ -41,7 +43,9 @@ _QUIET = frozenset({"debug", "info"})
 
 
 class Recorder:
-    """Records the manager's events in a ring of files. `tell` (severity, code, fields) is called from the thread, too."""
+    """Records the manager's events in a ring of files. `report(severity, code, fields)` logs a message, and is also
+    called from the thread.
+    """
 
     def __init__(
         self,
@@ -55,7 +59,7 @@ class Recorder:
         self._tell = tell
         self._ring = _Ring(directory)
         self._waiting: deque[moments.Heard | Opening] = deque()
-        self._is_full = False  # the file: another one is to begin
+        self._is_full = False  # the current file is full, so a new one must begin
         self._is_over = False
         self._lock = threading.Lock()
         self._closing = threading.Event()
@@ -65,7 +69,7 @@ class Recorder:
 
     @guarded(None)
     def heard(self, now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
-        """The manager has handled it, and nothing since."""
+        """Record an event and its effects. The manager must have just handled it, and no other event since."""
         if self._is_over:
             return
         self._waiting.append((now, event, effects))
@@ -76,12 +80,12 @@ class Recorder:
 
     @guarded(None)
     def failed(self, now: int, event: ev.Outer) -> None:
-        """The manager ends with an error in the midst of it."""
+        """Record an event during which the manager crashed."""
         if not self._is_over:
             self._waiting.append((now, event, []))
 
     def close(self) -> None:
-        """What was heard is written, unless the disk hangs."""
+        """Write the remaining events, unless the disk hangs."""
         self._closing.set()
         self._thread.join(_END_S)
 
@@ -90,7 +94,8 @@ class Recorder:
         configuration = self._manager.configuration
         try:
             taken = checkpoint.taken(self._manager)
-        except Exception as error:  # of ours; a pickle can fail in many ways, and the manager has to go on
+        # an internal error; pickling can fail in many ways, and the manager must continue
+        except Exception as error:
             self.guard.disable(error)
             self._end(f"the manager's state cannot be kept: {type(error).__name__}: {error}")
             return
@@ -124,7 +129,7 @@ class Recorder:
                         break
             except OSError as error:
                 self._end(error.strerror or str(error))
-            except Exception as error:  # of ours; it must not reach anybody who waits for the manager
+            except Exception as error:  # an internal error, which must not affect the manager or its clients
                 self.guard.disable(error)
                 self._end(f"{type(error).__name__}: {error}")
             self._ring.close()
@@ -132,7 +137,7 @@ class Recorder:
                 return
 
     def _waits_for_room(self) -> bool:
-        """Wait until the disk has room again. True when it may go on, with another file."""
+        """Wait until the disk has room again. Return True if recording can resume, with a new file."""
         while not self.guard.is_disabled and not self._closing.wait(_AGAIN_S):
             if self._ring.has_room():
                 self._is_full, self._is_over = True, False
@@ -145,7 +150,7 @@ class Recorder:
         for _ in range(len(self._waiting)):
             try:
                 item = self._waiting.popleft()
-            except IndexError:  # while the disk hung, `_end` has thrown all away
+            except IndexError:  # `_stop` cleared the queue while the disk was hanging
                 return
             if isinstance(item, Opening):
                 self._ring.add(batch)
@@ -164,7 +169,7 @@ class Recorder:
 
 
 class _Ring:
-    """The files. The oldest go when there are too many bytes. Methods raise OSError."""
+    """The ring of recording files. The oldest are deleted when the total size exceeds the limit. Methods raise OSError."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -187,7 +192,9 @@ class _Ring:
         self._opening = self._written
 
     def add(self, batch: list[moments.Heard]) -> bool:
-        """Whether the file is full. What comes before the first file is lost."""
+        """Append a batch of events, and return whether the file is now full. Events before the first file are
+        discarded.
+        """
         if not batch or self._file < 0:
             return False
         self._put(self._frames.frame(moments.encode(batch)))
@@ -209,7 +216,7 @@ class _Ring:
         self._written += len(data)
 
     def has_room(self) -> bool:
-        """Whether the disk has room for all files together."""
+        """Return whether the disk has room for a full ring of files."""
         try:
             kept = sum(path.stat().st_size for path in self._directory.iterdir())
             room = os.statvfs(self._directory)

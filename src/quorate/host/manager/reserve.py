@@ -1,10 +1,11 @@
-"""Room that is kept back for the day on which the disk is full: a file that holds blocks and gives them up bit by bit. Empty files beside
-it hold inodes.
+"""Reserves disk space for the time when the disk is full: a file holds blocks and releases them step by step, and empty
+files hold inodes.
 
-What fills a disk (logs, dumps) fills it on all nodes at about the same time, and a node that cannot store a change or a
-promise must leave. The little that a cluster has to store to serve on, and to take over, fits here.
+Whatever fills a disk (logs, dumps) tends to fill it on all nodes at about the same time. A node that cannot store a
+change or a promise (its durable vote in the replication protocol) must leave the cluster. The reserve is enough for the
+little that a cluster must store to keep running and to fail over.
 
-Not decided here: what is written with the room (`storage`), and whom to tell.
+What is written into the freed space (`storage`), and how a full disk is reported, is decided elsewhere.
 """
 
 from __future__ import annotations
@@ -13,14 +14,16 @@ import contextlib
 import os
 from pathlib import Path
 
-SIZE = 8 * 1024 * 1024  # some thousand changes, or a few whole configurations of a large cluster
-_INODES = 16  # a file that is replaced gives its own back
-_STEP = 128 * 1024  # given up at a time: whoever fills the disk takes what is free, too
+SIZE = 8 * 1024 * 1024  # a few thousand changes, or a few complete configurations of a large cluster
+_INODES = 16  # few are needed, because replacing a file frees its old inode
+_STEP = 128 * 1024  # released at a time, because whatever fills the disk also takes the freed space
 
 
 class Reserve:
-    """A file that keeps room on the disk for the time when it is full. `directory` must exist when it is filled. Nothing here raises:
-    without a reserve all goes on as before."""
+    """A file that reserves disk space for the time when the disk is full.
+
+    `directory` must exist when `fill` is called. No method raises: without a reserve, everything else works as usual.
+    """
 
     def __init__(self, directory: Path, size: int = SIZE) -> None:
         self._path = directory / "reserve"
@@ -34,7 +37,7 @@ class Reserve:
         return self._held >= self._size
 
     def fill(self) -> None:
-        """Make it whole if as much again would still be free."""
+        """Grow the reserve to its full size, if the same amount would still be free afterwards."""
         self._fill_inodes()
         if self.is_whole:
             return
@@ -81,7 +84,7 @@ class Reserve:
         return False
 
     def give(self) -> bool:
-        """Free a part of it. False: there is nothing left."""
+        """Release a part of the reserve. Return False if nothing is left."""
         if self._give_inode():
             return True
         if not self._held:

@@ -1,6 +1,7 @@
-"""The manager's check of its run directory. A directory that is full or cannot be written stops no service, but people must hear of it.
+"""The manager's check of its run directory. A full or unwritable directory stops no service, but operators must learn
+of it.
 
-It is reported in the log, by an alert, and in a node attribute from which the status of every node makes a warning.
+It is reported in the log, with an alert, and in a node attribute that appears as a warning in the status on every node.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ from .own_attributes import OwnWord
 EVERY_NS = 5 * SECOND
 RECOVERED_NS = (
     15 * SECOND
-)  # without a problem, before it counts as over: a journal that rotates frees space for a moment only
+)  # time without a problem before it counts as resolved; a rotating journal frees space only briefly
 _PROBE = "write-probe"
-_NOBODY = -1  # no client waits for the answer
+_NOBODY = -1  # no client waits for the reply
 
 
 def find_problem(run: Path) -> str:
@@ -41,7 +42,9 @@ def find_problem(run: Path) -> str:
 
 
 class RunDirectoryCheck:
-    """Reports a run directory that is full, and refills its reserve when there is room. Call `check` often."""
+    """Reports a full run directory, and refills the directory's space reserve when there is room. Call `check`
+    regularly.
+    """
 
     def __init__(
         self, run: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
@@ -49,7 +52,8 @@ class RunDirectoryCheck:
         self._run, self._post, self._log = run, post, log
         self._attribute = OwnWord(RUN_DIRECTORY_FULL, post)
         self._next_at = 0
-        self._failed_at: int | None = None  # of the last check that found a problem; None when that is over
+        # time of the last check that found a problem; None once it is resolved
+        self._failed_at: int | None = None
         run_reserve.fill(run)
 
     def forget(self) -> None:

@@ -1,6 +1,7 @@
-"""The manager's end of the scheduler worker: one run at a time, each answered once, a run that takes too long ended.
+"""The manager's client for the scheduler worker process.
 
-The supervisor starts the worker again when it dies; runs wait for it, within the time limit.
+It submits one run at a time, answers each run exactly once, and kills a run that takes too long. If the worker dies,
+the supervisor restarts it. Runs wait for that, within their time limit.
 """
 
 from __future__ import annotations
@@ -37,8 +38,11 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class SchedulerClient:
-    """The manager's connection to the scheduler's process. `post` takes `Scheduled`; `tell` (severity, code, fields) is for the log; `keep`
-    gives an input that ended the worker a file."""
+    """The manager's connection to the scheduler process.
+
+    `post` receives the `Scheduled` events. `report(severity, code, fields)` writes to the log. `keep` saves an input on
+    which the worker died or timed out, and returns its file name.
+    """
 
     def __init__(
         self,
@@ -64,7 +68,7 @@ class SchedulerClient:
         self._retry: asyncio.TimerHandle | None = None
 
     def run(self, effect: effects.RunScheduler) -> None:
-        """The CIB is serialised before this returns."""
+        """Queue a scheduler run. The CIB is serialized before this returns."""
         wall = clock.wall()
         kept = options_at(effect.cib, wall).pe_input_series_max
         with private_aside(effect.cib):
@@ -85,7 +89,7 @@ class SchedulerClient:
         self._begin()
 
     def _begin(self) -> None:
-        """Give the work to the worker, once there is one and it has said who it is."""
+        """Send the current job to the worker, once it is connected and has sent its PID."""
         self._retry = None
         if self._running is None:
             return
@@ -157,8 +161,10 @@ class SchedulerClient:
         )
 
     def _died(self, cause: str) -> None:
-        """Handle the end of the scheduler's process in the middle of a run: the input may be what kills it, so the run is an error and is
-        not tried again here."""
+        """Handle the loss of the scheduler process.
+
+        If it already had the job, the input may be what killed it, so the run fails and is not retried here.
+        """
         given = bool(self._process)
         self._drop()
         if self._running is None:
@@ -186,12 +192,12 @@ class SchedulerClient:
             try:
                 os.kill(process, signal.SIGKILL)
             except ProcessLookupError:
-                pass  # it ended by itself in this moment
+                pass  # it has just exited by itself
             self._tell("error", "scheduler-died", {"cause": error})
             self._end_by(self._running, error)
 
     def _end_by(self, work: SchedulerJob, error: str) -> None:
-        """The input may be the reason."""
+        """Fail the run and save its input, which may be the cause."""
         self._end(events.Scheduled(key=work.key, graph=None, error=error, input_name=self._keep(work.cib)))
 
     def _end(self, answer: events.Scheduled) -> None:
@@ -210,26 +216,30 @@ class SchedulerClient:
             self._connection = None
 
 
-# Inputs in which the scheduler's process ended: it could not keep them itself, as it does with all others.
+# Inputs on which the scheduler process died. It saves all other inputs itself, but could not save these.
 
 
 KILLED_INPUTS_MAX = 8
 
 
 class KilledInputs:
-    """Keeps the inputs that have ended the scheduler's process, as files. `tell` (severity, code, fields) is for the log, from any
-    thread."""
+    """Saves the inputs on which the scheduler process died. `report(severity, code, fields)` writes to the log, from
+    any thread.
+    """
 
     def __init__(self, directory: Path, tell: Callable[[str, str, dict[str, str]], None]) -> None:
         self._directory = directory
         self._tell = tell
         self._lock = threading.Lock()
-        self._waiting: dict[Path, bytes] = {}  # for the disk: the newest last
+        self._waiting: dict[Path, bytes] = {}  # not written yet, newest last
         self._is_writing = False
 
     def keep(self, cib: bytes) -> str:
-        """The input's file, the same for the same input. It is written in a thread: a disk that hangs must hold up nobody, and must not
-        fill the memory with what waits for it."""
+        """Save an input and return its path. The same input always gets the same path.
+
+        The file is written in a thread with a bounded queue, so a hanging disk neither blocks the manager nor fills the
+        memory.
+        """
         path = self._directory / f"pe-error-{zlib.crc32(cib):08x}.bz2"
         with self._lock:
             self._waiting.pop(path, None)
@@ -254,7 +264,8 @@ class KilledInputs:
     def _write(self, path: Path, cib: bytes) -> None:
         try:
             directories.own(self._directory, 0o750)
-            atomic_file.write(path, bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)  # passwords are in it
+            # it contains passwords
+            atomic_file.write(path, bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)
             kept = sorted(
                 self._directory.glob("pe-error-*.bz2"), key=lambda each: (each == path, each.stat().st_mtime_ns)
             )

@@ -1,13 +1,18 @@
-"""The state on disk: generations of the configuration, a journal of the changes since, the promised epoch.
+"""The manager's persistent state: generations of the configuration, a journal of the changes since the latest, and the
+promised epoch.
 
-A directory holds `cib-N.xml` (the CIB with a trailer of version and checksum), `journal-N` (records since generation
-N), `promise`, `forks/` and `lock`. What a call has returned from is durable; what it was interrupted in is there whole
-or not at all. A damaged file is passed over for the one before it and what of the journals still follows from that; it
-is kept under another name and told in `StoredState.report`.
+The promise is this node's durable commitment to accept nothing from an older epoch, like Raft's current term. A lineage
+identifies one history of the configuration, and a position is a point in it. A fork is a configuration that the cluster
+did not choose after a split.
 
-Not decided here: when to save, and what a position is worth. Two rules of the log show all the same: a promise never
-goes down (where damage may have taken one, a gap is added, since epochs need only grow), and a lineage is claimed only
-with every byte that belonged to it.
+The directory holds `cib-N.xml` (the CIB with a trailer of version and checksum), `journal-N` (the records since
+generation N), `promise`, `forks/` and `lock`. When a call returns, its data is durable. The data of an interrupted call
+is either complete or absent. A damaged generation is skipped in favour of the previous one, plus the journals that
+still follow from that. The damaged file is kept under another name and reported in `StoredState.report`.
+
+When to save, and what a position means, is decided elsewhere. Two rules of the replicated log apply here nevertheless.
+A promise never decreases: if damage may have lost one, a gap is added, since epochs only need to grow. And a lineage is
+claimed only if every byte that belonged to it is present.
 """
 
 from __future__ import annotations
@@ -56,17 +61,19 @@ PROMISE_TABLE = "self-fencing"
 
 
 class StorageError(Exception):
-    """The directory cannot be read or written: the message names the place and what to do. Nothing stored is lost."""
+    """The directory cannot be read or written. The message gives the path and the remedy. No stored data is lost."""
 
 
 class Storage:
-    """The manager's state on disk. Not safe for several threads at once; the driver gives it one. Every method may raise StorageError.
+    """The manager's state on disk. It is not thread-safe, so the driver uses it from one thread. Every method may raise
+    StorageError.
 
-    `reserve_bytes`: kept back on the disk, and used when a write finds it full.
+    `reserve_bytes` of disk space are reserved, and released when a write finds the disk full.
     """
 
     def __init__(self, directory: Path | str, reserve_bytes: int = 0) -> None:
-        self.directory = Path(directory).absolute()  # the agents' runner changes directory now and then
+        # absolute, because the agent runner sometimes changes the working directory
+        self.directory = Path(directory).absolute()
         self._reserve = Reserve(self.directory, reserve_bytes)
         self._lock: int | None = None
         self._generation = 0
@@ -74,10 +81,10 @@ class Storage:
         self._promised = Promise()
         self._journal: int | None = None
         self._journal_bytes = 0
-        self._broken = ""
+        self._broken = ""  # after a failed append, the error with which further appends are refused
 
     def load(self) -> StoredState:
-        """Read what is there; once, before anything else. Repairs what was damaged, and says so."""
+        """Read the stored state, repair any damage, and report it. Call this once, before any other method."""
         self._open_directory()
         self._reserve.fill()
         report: list[str] = []
@@ -119,7 +126,7 @@ class Storage:
         )
 
     def save_state(self, promised: int, position: Position, xml: bytes) -> None:
-        """Store a new generation; the journal begins anew."""
+        """Store a new generation, and start an empty journal."""
         number = self._generation + 1
         promised = max(promised, self._promised.promised)
         self._write_whole(f"cib-{number}.xml", sealed(number, promised, position, xml))
@@ -131,8 +138,10 @@ class Storage:
         self._drop_old()
 
     def append(self, records: Sequence[tuple[Position, bytes]]) -> None:
-        """Add configuration entries to the journal, one fsync for all of them. After a failure none follows: it would stand on
-        disk without the one before it."""
+        """Append configuration entries to the journal, with one fsync for all.
+
+        After a failure, further appends are refused, because they would be on disk without their predecessor.
+        """
         if not records:
             return
         if self._broken:
@@ -154,15 +163,18 @@ class Storage:
             raise _failed("write", path, error) from error
         try:
             os.fdatasync(descriptor)
-        except OSError as error:  # what is on disk now is unknown
+        except OSError as error:  # the state on disk is now unknown
             self._cut_back(descriptor)
             raise _failed("flush", path, error) from error
         self._journal_bytes += len(data)
         self._position = records[-1][0]
 
     def save_promise(self, promised: int, lineage: int, *, dirty: bool = False, forked: str = "") -> None:
-        """Store the promised epoch, the lineage that the stored state belongs to from now on, and whether it holds what was
-        never committed, or is a named fork."""
+        """Store the promised epoch, and the lineage to which the stored state belongs from now on.
+
+        `dirty` means that the state contains entries that were never committed. `forked` is the fork's name if the
+        state is a fork.
+        """
         promise = Promise(
             promised=max(promised, self._promised.promised),
             lineage=lineage,
@@ -177,7 +189,9 @@ class Storage:
             self._position = Position(lineage, 0)
 
     def save_promise_table(self, data: bytes, *, binds_release: bool) -> None:
-        """Store the table of self-fencing promises. While it binds the release, earlier ones refuse the state directory."""
+        """Store the table of self-fencing promises. While `binds_release` is set, earlier releases refuse to use the
+        state directory.
+        """
         try:
             if binds_release:
                 self._with_room(lambda: state_format.bind(self.directory.parent, is_bound=True))
@@ -188,12 +202,17 @@ class Storage:
             raise _failed("write", self.directory.parent / state_format.NAME, error) from error
 
     def _read_promise_table(self) -> bytes:
-        """Return the stored table. If it is gone although this node has made a promise, the core gets what is no table."""
+        """Return the stored table. If it is missing although this node has made a promise, return bytes that the core
+        rejects as invalid.
+        """
         return self._read(PROMISE_TABLE) or (b"missing" if state_format.is_bound(self.directory.parent) else b"")
 
     def save_fork(self, name: str, xml: bytes, note: bytes = b"") -> Path:
-        """Keep a configuration that the cluster has not chosen; the newest FORKS_MAX are kept. The file's path. `note`: for whoever
-        looks at the history, of one with changes that are lost otherwise."""
+        """Save a configuration that the cluster did not choose, and return the file's path. The newest FORKS_MAX are
+        kept.
+
+        `note` accompanies a fork whose changes would otherwise be lost, for the operator who reviews the history.
+        """
         forks = self.directory / FORKS
         try:
             directories.own(forks, 0o700)
@@ -213,12 +232,14 @@ class Storage:
 
     @property
     def journal_bytes(self) -> int:
-        """Size of the present journal; when it is large, a new generation makes the next start quick again."""
+        """The size of the current journal. When it is large, a new generation makes the next start fast again."""
         return self._journal_bytes
 
     @property
     def shortage(self) -> str:
-        """A sentence while the disk is full, or too full for the reserve to be whole; else empty."""
+        """A message if the disk is full or too full to hold the complete reserve, and "" otherwise. Reading it also
+        refills the reserve.
+        """
         self._reserve.fill()
         if self._reserve.is_whole:
             return ""
@@ -272,6 +293,7 @@ class Storage:
         return None
 
     def _read_promise(self, report: list[str]) -> tuple[Promise, bool]:
+        """Return the stored promise, and whether it was lost to damage."""
         data = self._read("promise")
         if data is None:
             return Promise(), False
@@ -286,8 +308,11 @@ class Storage:
     def _replay(
         self, chosen: Generation | None, newest: int, report: list[str]
     ) -> tuple[tuple[tuple[Position, bytes], ...], Position, int, bool]:
-        """The journals that follow from the chosen generation: records, position after them, bytes of the newest one,
-        and whether that is all there ever was."""
+        """Read the journals that follow from the generation `base`.
+
+        Return the records, the position after them, the valid bytes of the newest journal, and whether nothing was
+        lost.
+        """
         position = chosen.position if chosen else NOWHERE
         first = chosen.number if chosen else 0
         records: list[tuple[Position, bytes]] = []
@@ -325,7 +350,7 @@ class Storage:
     def _rewrite(
         self, promised: int, chosen: Generation | None, records: tuple[tuple[Position, bytes], ...], position: Position
     ) -> None:
-        """After damage: store what could be read as a generation of its own, so that nothing follows a damaged file."""
+        """After damage, store what could be read as a new generation, so that nothing depends on a damaged file."""
         if chosen is not None:
             self.save_state(promised, chosen.position, chosen.xml)
         else:
@@ -343,6 +368,7 @@ class Storage:
             raise _failed("read", self.directory / name, error) from error
 
     def _set_aside(self, name: str) -> str:
+        """Rename a damaged file, and return its new name."""
         kept = f"damaged-{name}"
         try:
             os.replace(self.directory / name, self.directory / kept)
@@ -372,7 +398,7 @@ class Storage:
             raise _failed("write", path, error) from error
 
     def _with_room(self, write: Callable[[], None]) -> None:
-        """Write. On a full disk try again and again, as long as the reserve has something to give."""
+        """Call `write`. If the disk is full, release a part of the reserve and retry, until the reserve is used up."""
         while True:
             try:
                 return write()
@@ -400,11 +426,13 @@ class Storage:
         self._journal_bytes = 0
 
     def _cut_back(self, descriptor: int) -> None:
-        """Take back what a failed append may have written; load would cut it off, or find it whole, unacknowledged."""
+        """Remove whatever a failed append has written. If it stayed, `load` would cut it off, or find it complete but
+        unacknowledged.
+        """
         try:
             os.ftruncate(descriptor, self._journal_bytes)
         except OSError:
-            return  # the first error is the one that is told
+            return  # the caller reports the original error
 
     def _drop_old(self) -> None:
         oldest = self._generation - GENERATIONS_MAX
@@ -437,7 +465,7 @@ def _keep_newest(directory: Path, pattern: str, count: int, latest: str) -> None
         for path in aged[count:]:
             path.unlink(missing_ok=True)
     except OSError:
-        return  # what is kept too long does no harm
+        return  # keeping a file too long is harmless
 
 
 _REMEDIES = {

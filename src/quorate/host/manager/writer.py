@@ -1,7 +1,10 @@
-"""The storage thread: everything durable is written here, in the order in which it was asked for, off the event loop.
+"""The storage thread. It does all durable writes, in the order of the requests and outside the event loop.
 
-What has gathered while one flush was running is written together: journal records that follow each other share one
-fsync. Each request is answered by its own `Saved`, with the error if the disk refused it.
+Requests that arrive during a flush are written together, and consecutive journal records share one fsync. Each request
+is answered with its own `Saved` event, which contains the error if the write failed. For the terms promise, lineage and
+fork, see `storage`.
+
+The class `History`, at the end of the file, writes the long-term history of the configuration in the same thread.
 """
 
 from __future__ import annotations
@@ -42,7 +45,7 @@ Tell = Callable[[str, str, dict[str, str]], None]
 
 
 class StateStore(Protocol):
-    """Where the state is stored: `host/manager/storage.Storage`, as far as this thread uses it. Every method may raise."""
+    """The part of the interface of `host/manager/storage.Storage` that this thread uses. Every method may raise."""
 
     def save_state(self, promised: int, position: Position, xml: bytes) -> None: ...
 
@@ -59,7 +62,7 @@ class StateStore(Protocol):
 
 
 class HistoryStore(Protocol):
-    """Where the history is kept: `host/manager/history.History`. Every method may raise; the state does not depend on it."""
+    """The interface of `History`. Every method may raise; the stored state does not depend on the history."""
 
     def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None: ...
 
@@ -85,14 +88,17 @@ _Job = _State | _Fork | effects.AppendJournal | effects.SavePromise | effects.Sa
 
 
 class Writer:
-    """The thread that writes the manager's state to disk. `post` and `tell` (severity, code, fields) are called from the thread: they must
-    hand over to the loop."""
+    """The thread that writes the manager's state to disk.
+
+    `post` and `report(severity, code, fields)` are called from that thread, so they must hand over to the event loop.
+    """
 
     def __init__(self, disk: StateStore, post: Post, tell: Tell, history: HistoryStore | None = None) -> None:
         self._disk = disk
         self._history = history
         self._history_error = ""
-        self._fork = ""  # as what the last configuration was kept, until the next one is stored
+        # name of the fork under which the last configuration was saved, until the next one is stored
+        self._fork = ""
         self._post = post
         self._tell = tell
         self._jobs: queue.SimpleQueue[_Job] = queue.SimpleQueue()
@@ -107,7 +113,7 @@ class Writer:
         | effects.SavePromiseTable
         | effects.SaveFork,
     ) -> None:
-        """The configuration is serialised before this returns."""
+        """Queue a write. A configuration in the effect is serialized before this returns."""
         if isinstance(effect, effects.SaveState):
             with private_aside(effect.cib):
                 self._jobs.put(_State(effect.key, effect.promised, effect.position, effect.document(), effect.change))
@@ -118,7 +124,7 @@ class Writer:
             self._jobs.put(effect)
 
     def close(self) -> None:
-        """End the thread. Returns when all that was asked for is written."""
+        """Stop the thread. Return when all requested writes are done."""
         self._jobs.put(None)
         self._thread.join()
 
@@ -139,18 +145,21 @@ class Writer:
         try:
             self._save(group)
             shortage = self._disk.shortage
-        except Exception as failure:  # whatever it was, it is not durable, and the manager must know
+        except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
             self._tell("error", "storage-failed", {"what": _what(group[0]), "error": error})
-        for job in reversed(group):  # the oldest last: then all of them count, and one acknowledgement tells it
+        # oldest last: then all of them count together, and one acknowledgement covers them
+        for job in reversed(group):
             if isinstance(job, (_State, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
                 self._post(events.Saved(key=job.key, error=error, shortage=shortage))
         if not error and self._history is not None:
             self._remember(group, self._history)
 
     def _remember(self, group: list[_Job], history: HistoryStore) -> None:
-        """Add what was stored to the history, after the answer: nobody waits for the history, and nothing but the history suffers when it
-        cannot be written."""
+        """Add what was stored to the history.
+
+        This runs after the `Saved` events, so nothing waits for the history, and a failure affects nothing else.
+        """
         job = group[0]
         told = ""
         try:
@@ -187,7 +196,7 @@ class Writer:
 
 
 def _grouped(jobs: list[_Job]) -> list[list[_Job]]:
-    """Runs of journal records together, everything else alone."""
+    """Group consecutive journal appends. Every other job is a group of its own."""
     groups: list[list[_Job]] = []
     for job in jobs:
         if groups and isinstance(job, effects.AppendJournal) and isinstance(groups[-1][0], effects.AppendJournal):
@@ -209,31 +218,36 @@ def _what(job: _Job) -> str:
     )
 
 
-# Writes the history of the configuration: what the state's disk has taken, kept for months and not for ten generations.
-# Called by the storage thread, after the state itself is durable. Nothing here is flushed: after a power cut the next start stores the
-# whole configuration again. Bounded by the size of all files and by the age of each; the newest one stays.
+# The history of the configuration: everything that was stored as state, kept for months instead of ten generations. The
+# storage thread writes it after the state itself is durable. Nothing here is flushed, because after a power failure the
+# next start stores the whole configuration again. The history is bounded by the total size and by the age of each file.
+# The newest file is always kept.
 
 
-HISTORY_FILE_BYTES = 1024 * 1024  # a file that has as much is followed by another one, at the next whole configuration
+HISTORY_FILE_BYTES = 1024 * 1024  # once a file has this size, the next whole configuration starts a new one
 HISTORY_BYTES_MAX = 64 * 1024 * 1024
 HISTORY_AGE_S_MAX = 400 * 86_400
 _OF_THE_MOMENT = ("have-quorum", "dc-uuid", "execution-date")
 
 
 class History:
-    """Writes the history of the configuration. For one thread. Every method may raise OSError; then nothing is taken up to the next whole
-    configuration."""
+    """Writes the history of the configuration. It is not thread-safe.
+
+    Every method may raise OSError. After an error, changes are skipped until the next whole configuration.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._file: Path | None = None
-        self._behind: Reaches = ()  # what the last record has behind it
-        self._document = b""  # the last record's, if it is a whole configuration
-        self._goes_on = False  # the next change follows from what is written
+        self._behind: Reaches = ()  # the lineages that lead to the last record, and how far each reaches
+        self._document = b""  # the last record's document, if that record is a whole configuration
+        self._goes_on = False  # the next change follows directly from what is written
 
     def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
-        """Add a whole configuration to the history. `document`: as it is stored, with status and lineages. Left out when it is what stands
-        there already."""
+        """Add a whole configuration to the history, unless the history already ends with it.
+
+        `document` is the CIB as it is stored, with status and lineages.
+        """
         if self._file is None:
             self._open()
         behind, bare = in_comment(document), _without_status(document)
@@ -254,7 +268,7 @@ class History:
             self._goes_on = True
 
     def _open(self) -> None:
-        """Go on in the newest file, if it can be read to its end."""
+        """Continue in the newest file, if it can be read to its end."""
         directories.own(self._directory, 0o700)
         files = self._files()
         self._file = self._directory / "changes-00000001"
@@ -273,7 +287,7 @@ class History:
         last, end = found[-1]
         self._goes_on = not isinstance(last, Unreadable)
         if 0 < end < len(data):
-            os.truncate(self._file, end)  # what a power cut left unfinished
+            os.truncate(self._file, end)  # remove a record that a power failure left incomplete
 
     def _files(self) -> list[Path]:
         return sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
@@ -313,10 +327,12 @@ def _after(behind: Reaches, position: Position, change: bytes) -> Reaches:
 
 
 def _without_status(document: bytes) -> bytes:
-    """A document without its status, and without what changes with the status or is one node's view of the moment."""
+    """Return the document without its status section, and without the attributes that change with the status or reflect
+    one node's momentary view.
+    """
     root = etree.fromstring(
         document, etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
-    )  # our own writing
+    )  # this node wrote the document itself
     for status in root.findall("status"):
         root.remove(status)
     root.set("num_updates", "0")

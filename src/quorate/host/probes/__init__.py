@@ -1,6 +1,9 @@
-"""Looking at the network around this node: who answers (`echo`), who holds an address (`neighbour`), by which way a packet goes
-and how an interface is (`interface`). Each look is bounded in time, packets and memory, and raises `ProbeError` when it
-could not be taken at all: that is something else than no answer."""
+"""Network probes: which addresses reply to a ping (`echo`), who holds an address (`neighbour`), and routes and
+interface states (`interface`).
+
+Each probe is bounded in time, packets and memory. It raises `ProbeError` if it could not be run at all, which is
+different from getting no reply.
+"""
 
 from __future__ import annotations
 
@@ -8,11 +11,11 @@ import struct
 
 
 class ProbeError(Exception):
-    """The look could not be taken; one sentence with the remedy where there is one."""
+    """The probe could not be run. The message is one sentence, with the remedy if there is one."""
 
 
 def only_icmp6(kind: int) -> bytes:
-    """A filter for raw ICMPv6 sockets that lets one type through (linux/icmpv6.h: a set bit blocks)."""
+    """Return a filter for raw ICMPv6 sockets that passes only one message type (linux/icmpv6.h: a set bit blocks)."""
     words = [0xFFFFFFFF] * 8
     words[kind >> 5] &= ~(1 << (kind & 31)) & 0xFFFFFFFF
     return struct.pack("=8I", *words)

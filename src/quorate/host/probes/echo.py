@@ -1,8 +1,8 @@
-"""Asking addresses for an echo, all at once, within a time.
+"""Pings several addresses concurrently, with a timeout.
 
-A ping socket (SOCK_DGRAM) is used where the kernel lets this user have one (`net.ipv4.ping_group_range`), else a raw one.
-What counts: an echo reply from the address asked, with our identifier, a sequence number of this look and its random
-payload. All else is dropped unread; the socket's filter keeps most of it away.
+A ping socket (SOCK_DGRAM) is used if the kernel allows this user one (`net.ipv4.ping_group_range`), and a raw socket
+otherwise. A reply counts only if it comes from the pinged address and has our identifier, a sequence number of this
+probe, and its random payload. Everything else is dropped, most of it already by the socket's filter.
 """
 
 from __future__ import annotations
@@ -29,17 +29,20 @@ _SOL_RAW = 255
 
 
 class Echo(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of an echo request to one address. `answered_us`: from the question to its answer, None without one. `cause`: why it could
-    not be asked."""
+    """The result of pinging one address."""
 
     address: str
-    answered_us: int | None = None
-    cause: str = ""
+    answered_us: int | None = None  # the round-trip time; None if there was no reply
+    cause: str = ""  # why the request could not be sent
 
 
 def is_own(address: str) -> bool:
-    """Whether this machine holds the address now; its own echo proves nothing of the network. The routes say so: with
-    `ip_nonlocal_bind`, usual beside a proxy or keepalived, a socket can be bound to any address."""
+    """Return whether this machine currently holds the address. Pinging such an address proves nothing about the
+    network.
+
+    This asks the routing table instead of trying to bind. With `ip_nonlocal_bind`, which is common with a proxy or
+    keepalived, a socket can be bound to any address.
+    """
     try:
         return route_to(address).is_local
     except ProbeError:
@@ -49,7 +52,10 @@ def is_own(address: str) -> bool:
 async def ask(
     addresses: Sequence[str], timeout_s: float, *, enough: int | None = None, interface: str = ""
 ) -> dict[str, Echo]:
-    """The outcome for each address, after `timeout_s` or as soon as `enough` (all) have answered. Raises ProbeError."""
+    """Ping the addresses and return the result for each.
+
+    Return after `timeout_s`, or as soon as `enough` addresses (by default all) have replied. Raises ProbeError.
+    """
     wanted = list(dict.fromkeys(addresses))
     looks = []
     try:
@@ -68,6 +74,8 @@ async def ask(
 
 
 class _Count:
+    """Sets `reached` once the needed number of replies has arrived."""
+
     def __init__(self, needed: int) -> None:
         self.left = needed
         self.reached = asyncio.Event()
@@ -91,7 +99,7 @@ async def _until(done: _Count, looks: Sequence[_Look], timeout_s: float) -> None
 
 
 class _Look(msgspec.Struct):
-    """One family's socket while a look lasts."""
+    """The socket and state for one address family during a probe."""
 
     version: int
     addresses: list[str]
@@ -113,7 +121,8 @@ class _Look(msgspec.Struct):
         self.outcomes = {address: Echo(address=address) for address in self.addresses}
         self._socket, self._raw = _open(self.version, self.interface)
         if not self._raw:
-            self._identifier = self._socket.getsockname()[1]  # the kernel puts the socket's own number there
+            # the kernel uses the socket's port number as the identifier
+            self._identifier = self._socket.getsockname()[1]
         asyncio.get_running_loop().add_reader(self._socket.fileno(), self._readable)
 
     def send(self) -> None:
@@ -144,7 +153,7 @@ class _Look(msgspec.Struct):
             except BlockingIOError:
                 return
             except OSError:
-                continue  # an ICMP error that the kernel tells of: no answer
+                continue  # an ICMP error that the kernel reports, not a reply
             self._take(packet, str(source[0]))
 
     def _take(self, packet: bytes, source: str) -> None:
@@ -161,7 +170,7 @@ class _Look(msgspec.Struct):
 
 
 def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
-    """The socket, and whether it is a raw one."""
+    """Open an ICMP socket. Return it, and whether it is a raw socket."""
     family = socket.AF_INET if version == 4 else socket.AF_INET6
     protocol = socket.IPPROTO_ICMP if version == 4 else socket.IPPROTO_ICMPV6
     for kind in (socket.SOCK_DGRAM, socket.SOCK_RAW):
@@ -188,7 +197,7 @@ def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
 
 
 def _filter(opened: socket.socket, version: int) -> None:
-    """Let echo replies through and nothing else."""
+    """Let only echo replies through."""
     if version == 4:
         opened.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", ~1 & 0xFFFFFFFF))
     else:

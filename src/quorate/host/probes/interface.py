@@ -1,5 +1,6 @@
-"""How an interface of this machine is, which one has an address, and by which one an address is reached: two ioctls, and one
-question to the kernel's routes (rtnetlink)."""
+"""Queries the state of a local interface, which interface has an address, and the route to an address. It uses two
+ioctls and one rtnetlink request.
+"""
 
 from __future__ import annotations
 
@@ -20,39 +21,43 @@ _RTM_NEWROUTE, _RTM_GETROUTE, _NLM_F_REQUEST = 24, 26, 1  # linux/rtnetlink.h, l
 _NLMSG_ERROR = 2
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 1, 4, 5, 7
 _RTN_LOCAL = 2
-_RTM_F_FIB_MATCH = 0x2000  # the entry of the table itself: for an own address its interface, not lo
+_RTM_F_FIB_MATCH = 0x2000  # return the table entry itself: for a local address, its interface instead of lo
 _ANSWER_MAX = 8192
 _SIOCGIFFLAGS, _SIOCGIFHWADDR = 0x8913, 0x8927  # linux/sockios.h
-_IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING goes with the carrier
+_IFF_UP, _IFF_RUNNING = 0x1, 0x40  # linux/if.h; RUNNING follows the carrier
 
 
 class Route(msgspec.Struct, frozen=True, kw_only=True):
-    """The way by which the kernel sends to an address. `gateway` "": the address is on the interface's own network. `is_local`: it is this
-    machine's own."""
+    """The route that the kernel uses for an address."""
 
     interface: str
     source: str = ""
-    gateway: str = ""
-    is_local: bool = False
+    gateway: str = ""  # "" if the address is on the interface's own network
+    is_local: bool = False  # the address belongs to this machine
 
 
 class Interface(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of a network interface. `has_carrier` None: the interface is switched off."""
+    """The state of a network interface."""
 
     name: str
     mac: bytes
     is_up: bool
-    has_carrier: bool | None
+    has_carrier: bool | None  # None if the interface is administratively down
 
 
 def route_to(address: str) -> Route:
-    """The way by which the kernel would send to an address. Raises ProbeError: no route, or the kernel's own words."""
+    """Return the route that the kernel would use for an address. Raises ProbeError if there is no route or the kernel
+    reports an error.
+    """
     return _parse_route(_asked(address, 0), address)
 
 
 def card_of(own: str) -> str:
-    """The interface that has this address, also while it is switched off (IPv4); "": none has it. Raises ProbeError when the
-    kernel cannot be asked."""
+    """Return the name of the interface (NIC) that has this address, or "" if none has. For IPv4 this works even while
+    the interface is down.
+
+    Raises ProbeError if the kernel cannot be queried.
+    """
     answer = _asked(own, _RTM_F_FIB_MATCH)
     with suppress(ProbeError):
         entry = _parse_route(answer, own)
@@ -61,7 +66,7 @@ def card_of(own: str) -> str:
 
 
 def own_macs() -> frozenset[str]:
-    """The MAC addresses of all interfaces: this machine may answer by any of them for each of its addresses."""
+    """Return the MAC addresses of all interfaces. This machine may answer through any of them for any of its addresses."""
     found = set()
     for _, name in socket.if_nameindex():
         with suppress(ProbeError):
@@ -120,7 +125,7 @@ def _parse_route(answer: bytes, address: str) -> Route:
 
 
 def state_of(name: str) -> Interface:
-    """The state of an interface. Raises ProbeError for an interface that is not there."""
+    """Return the state of an interface. Raises ProbeError if it does not exist."""
     asked = name.encode()[:15].ljust(40, b"\0")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as any_socket:
         try:

@@ -1,7 +1,9 @@
-"""Asking on the network itself who holds an address: ARP for IPv4, Neighbour Discovery for IPv6. Needs root.
+"""Finds out who holds an address on the local network, with ARP for IPv4 and Neighbour Discovery for IPv6. It needs
+root.
 
-All who answer within the time are told, so that an address used twice shows: two MACs. The questions change nobody's table:
-ARP asks as a probe (RFC 5227) unless `own_address` is given; some machines answer no probes from nowhere.
+All responders within the timeout are returned, so a duplicate address shows as two MACs. The requests change no host's
+neighbour table: ARP sends a probe (RFC 5227), unless `own_address` is given because some machines ignore probes without
+a source address.
 """
 
 from __future__ import annotations
@@ -33,8 +35,11 @@ async def holders(
     own_address: str = "",
     with_own: bool = False,
 ) -> frozenset[str]:
-    """The MACs that claim `address`, without this machine's own; `with_own`: without that of the asking card only. Raises
-    ProbeError when the address is not on a network of this machine, or the socket is refused."""
+    """Return the MACs that claim `address`, excluding this machine's own.
+
+    With `with_own`, only the MAC of the sending NIC is excluded. With `until_first`, return at the first reply. Raises
+    ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
+    """
     if not interface_name:
         way = interface.route_to(address)
         if way.gateway:
@@ -56,6 +61,8 @@ async def holders(
 
 
 class _Asking(abc.ABC):
+    """One probe for an address: the socket, and the MACs that have replied."""
+
     def __init__(self, address: str, state: interface.Interface, own_address: str) -> None:
         self.found: set[str] = set()
         self.heard = asyncio.Event()
@@ -67,7 +74,9 @@ class _Asking(abc.ABC):
         asyncio.get_running_loop().add_reader(self._socket.fileno(), self._readable)
 
     async def wait(self, seconds: float, until_first: bool) -> bool:
-        """Whether enough has been heard: all the time is given to those who may hold the address besides."""
+        """Wait for replies, and return whether the probe can stop. Without `until_first`, always wait the full time,
+        since other hosts may hold the address too.
+        """
         if not until_first:
             await asyncio.sleep(seconds)
             return False

@@ -1,1 +1,1 @@
-"""What a node tells of itself when it is asked whether it could start a service. It changes nothing."""
+"""Read-only checks with which a node reports whether it could start a service."""

@@ -1,6 +1,7 @@
-"""Finds the files from which a service takes code or configuration. Whoever can write one of them decides what its test does.
+"""Finds the files from which a service loads code or configuration.
 
-Data is left out: a web server that runs as root may serve the files of any user.
+The readiness check runs the service's own configuration test, and any user who can write one of these files controls
+what that test does. Data files are left out, because a web server that runs as root may serve any user's files.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def is_program(path: str) -> bool:
 
 
 def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
-    """Yield the programs and the configuration that the parameters name, also those that do not exist yet."""
+    """Yield the programs and configuration files that the parameters name, including those that do not exist yet."""
     for name, value in parameters.items():
         for path in _ABSOLUTE.findall(value):
             if is_program(path) or (
@@ -47,7 +48,9 @@ def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
 
 
 def loaded_paths(parameters: Mapping[str, str], reach: Reach, more: Iterable[str] = ()) -> tuple[str, ...]:
-    """Return the service's programs and configuration. `more` names files that its test reads by default. Raises NotChecked."""
+    """Return the service's programs and configuration files. `default_files` are files that its test reads by default.
+    Raises NotChecked.
+    """
     named = [*parameter_paths(parameters), *more]
     reached = [
         path
@@ -70,7 +73,8 @@ def _directory_of(pattern: str) -> str:
 def _with_includes(paths: list[str]) -> dict[str, None]:
     """Return the paths with everything that they include or load, wherever it is. Raises NotChecked."""
     found: dict[str, None] = {}
-    waiting = [(path, os.path.dirname(path)) for path in reversed(paths)]  # with the directory of the main file
+    # each with the directory of its main file
+    waiting = [(path, os.path.dirname(path)) for path in reversed(paths)]
     while waiting:
         path, base = waiting.pop()
         if path in found or "\0" in path:
@@ -80,7 +84,7 @@ def _with_includes(paths: list[str]) -> dict[str, None]:
         found[path] = None
         if is_program(path):
             continue
-        for suffix in _CONFIGURATION_SUFFIXES:  # of a directory, as with `haproxy -f DIRECTORY`
+        for suffix in _CONFIGURATION_SUFFIXES:  # the files in a directory, as with `haproxy -f DIRECTORY`
             waiting += [(match, base) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
         for target in _DIRECTIVE.findall(text_of(path) or ""):
             for name in dict.fromkeys(os.path.join(directory, target) for directory in (base, os.path.dirname(path))):

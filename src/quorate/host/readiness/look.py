@@ -1,6 +1,8 @@
-"""Gathers the facts of a node about some services. `python -m quorate.host.readiness.look` reads a `Look` and writes a `Readiness`.
+"""Collects a node's facts about a set of services, for the readiness check: could this node start them?
 
-It is a process of its own at a low priority, so that its work delays nothing. It changes nothing.
+`python -m quorate.host.readiness.look` reads a request (`Look`) from standard input and writes a `Readiness` report. A
+`Candidate` is one service to check, and a `Fact` is one observation that can be compared between nodes. The check
+changes nothing. It is a separate process with a low priority, so that it delays nothing else.
 """
 
 from __future__ import annotations
@@ -32,6 +34,7 @@ BINARIES = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
 
 
 def gathered(look: Look) -> Readiness:
+    """Collect the facts about the request's candidates. If `request.also` is set, collect only the items that it names."""
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
     contents = Contents(look.salt, look.marks)
     if look.also:
@@ -45,7 +48,7 @@ def gathered(look: Look) -> Readiness:
 
 
 def _named(wanted: Iterable[tuple[str, str]], contents: Contents) -> Iterator[Fact]:
-    """What is not there is told as such: an empty value."""
+    """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in wanted:
         if kind == "path":
             yield from facts(name, "", contents, in_detail=True)
@@ -64,7 +67,7 @@ def _named(wanted: Iterable[tuple[str, str]], contents: Contents) -> Iterator[Fa
 
 
 class _Around:
-    """The facts of the whole node, looked at once."""
+    """The facts about the whole node, collected once for all services."""
 
     def __init__(self) -> None:
         self.sockets = network.sockets()
@@ -76,6 +79,7 @@ class _Around:
 
 
 def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Around) -> PrimitiveReport:
+    """Collect all facts about one service, and the list of what could not be checked."""
     found: list[Fact] = []
     unseen: list[Sentence | str] = []
     given = candidate.all_parameters
@@ -129,14 +133,14 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
 
 
 def _encodable(found: Iterable[Fact]) -> tuple[Fact, ...]:
-    """Return each fact once, and at most `FACTS_MAX`. Names of files need not be UTF-8."""
+    """Return the facts without duplicates, at most `FACTS_MAX`, with file names that are not UTF-8 made encodable."""
     return tuple(
         Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(found)
     )[:FACTS_MAX]
 
 
 def _processes(candidate: Candidate) -> set[int]:
-    """The processes in a service's control group."""
+    """Return the PIDs in a service's control group."""
     if not candidate.is_active or not candidate.group:
         return set()
     try:
@@ -152,12 +156,12 @@ def _agent(candidate: Candidate) -> Iterator[Fact]:
 
 
 def _programs(reach: Reach, candidate: Candidate) -> Iterator[str]:
-    """What the service runs, behind links."""
+    """Yield the programs that the service runs, with symlinks resolved."""
     found: dict[str, None] = {}
     for path in reach.found:
         if is_below(path, ("/usr", "/bin", "/sbin", "/opt")) and kind_of(path) == "file" and os.access(path, os.X_OK):
             found[os.path.realpath(path)] = None
-    for value in candidate.all_parameters.values():  # a program without its folder
+    for value in candidate.all_parameters.values():  # a program name without a directory
         if re.fullmatch(r"[\w.-]+", value) and boolean(value) is None:
             places = (f"{folder}/{value}" for folder in _FOLDERS_OF_PROGRAMS)
             if (place := next(filter(os.path.isfile, places), None)) is not None:
@@ -166,7 +170,7 @@ def _programs(reach: Reach, candidate: Candidate) -> Iterator[str]:
 
 
 def _binaries(candidate: Candidate) -> Iterator[Fact]:
-    """Programs without which the agent refuses to work."""
+    """Yield a fact for each program that the agent requires with `check_binary` or `have_binary`."""
     text = text_of(candidate.program) if candidate.program else None
     if text is None:
         return
@@ -208,10 +212,11 @@ def _network(
 
 def main() -> int:
     with contextlib.suppress(OSError):
-        os.nice(5)  # a higher number gets almost nothing on a busy node
+        os.nice(5)  # with a higher nice value it would get almost no CPU time on a busy node
     look = decode_msgpack(sys.stdin.buffer.read(), Look)
     facts = msgspec.to_builtins(gathered(look), builtin_types=(bytes,))
-    sys.stdout.buffer.write(msgspec.msgpack.encode(kernel.decode_names(facts)))  # they name files of a service's user
+    # they include names of files that belong to a service's user
+    sys.stdout.buffer.write(msgspec.msgpack.encode(kernel.decode_names(facts)))
     return 0
 
 

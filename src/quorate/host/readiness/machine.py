@@ -1,4 +1,8 @@
-"""What a service needs of the machine itself: file systems and modules of the kernel, disks, free room, locales, limits, its own unit."""
+"""Readiness facts about the machine itself: kernel settings and modules, file systems, disks, free space, locales and
+systemd units.
+
+The readiness check compares these facts between nodes to find out whether a node could start a service.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from pathlib import Path
 from quorate.checks.programs import output, run
 from quorate.model.readiness import Fact
 
-# Of the kernel's many settings these few stop services or change how they work
+# The few sysctl settings that can stop a service or change its behaviour.
 SETTINGS = (
     "fs.aio-max-nr",
     "kernel.sem",
@@ -50,7 +54,7 @@ def settings() -> Iterator[Fact]:
 
 
 def file_system(parameters: Mapping[str, str]) -> Iterator[Fact]:
-    """The facts of a disk that is mounted: its device, and what the kernel needs for it."""
+    """Yield the facts for a Filesystem resource: its device, and what the kernel needs to mount it."""
     kind, device = parameters.get("fstype", ""), parameters.get("device", "")
     if kind and kind not in ("auto", "none", "bind"):
         yield Fact("module", kind, "present" if _is_known(kind) else "", "fstype")
@@ -70,12 +74,12 @@ def file_system(parameters: Mapping[str, str]) -> Iterator[Fact]:
 
 
 def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
-    """A disk of the cluster that the machine mounts itself: at boot, or now."""
+    """Yield a fact if the machine mounts a cluster-managed disk outside the cluster, either at boot or now."""
     folder = parameters.get("directory", "").rstrip("/")
     device = parameters.get("device", "")
     wanted = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", folder} - {
         ""
-    }  # others may mount a share, too
+    }  # a network share is not matched by its source, because it may be mounted elsewhere too
     for table, kind in (("/etc/fstab", "in-fstab"), ("/proc/mounts", "mounted")):
         try:
             rows = [
@@ -96,7 +100,7 @@ def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
 
 
 def _is_known(kind: str) -> bool:
-    """Whether the running kernel knows a file system, or has a module for it."""
+    """Return whether the running kernel supports a file system or has a module for it."""
     try:
         if kind in Path("/proc/filesystems").read_text(errors="replace").split():
             return True
@@ -109,7 +113,7 @@ def _is_known(kind: str) -> bool:
 
 
 def modules(parameters: Mapping[str, str]) -> Iterator[Fact]:
-    """The facts of the kernel modules that a parameter names."""
+    """Yield a fact for each kernel module that a parameter names."""
     for name, value in parameters.items():
         if "module" in name.lower() and re.fullmatch(r"[\w-]+", value):
             is_there = (
@@ -120,14 +124,16 @@ def modules(parameters: Mapping[str, str]) -> Iterator[Fact]:
 
 
 def written_folders(facts: Iterable[Fact]) -> list[str]:
-    """The folders in which a service may write. Where it has never run, only the folder of its log is there, which may be a file system of
-    its own."""
+    """Return the directories in which a service may write.
+
+    On a node where it has never run, only its log directory exists, which may be a separate file system.
+    """
     there = [fact for fact in facts if fact.kind == "path" and fact.value and fact.name.startswith(("/var/", "/run/"))]
     return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in there})
 
 
 def room(folders: Iterable[str]) -> Iterator[Fact]:
-    """File systems on which a service writes, and that are full or cannot be written."""
+    """Yield a fact for each file system of these directories that is full, read-only or out of inodes."""
     seen = set()
     for folder in folders:
         try:
@@ -148,6 +154,7 @@ def room(folders: Iterable[str]) -> Iterator[Fact]:
 
 
 def locales(texts: Iterable[str]) -> Iterator[Fact]:
+    """Yield, for each locale that the texts name, whether it is installed."""
     wanted = dict.fromkeys(word for text in texts for word in _LOCALE.findall(text))
     if not wanted:
         return
@@ -163,7 +170,7 @@ def _plain(name: str) -> str:
 
 
 def unit_files(name: str) -> tuple[str, ...]:
-    """The files of a systemd unit: the one that counts, and its additions."""
+    """Return the files of a systemd unit: the effective unit file and its drop-ins."""
     if "." not in name:
         name += ".service"
     generic = re.sub(r"@[^@]*(?=\.\w+$)", "@", name)
@@ -187,7 +194,10 @@ _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|true|java|node|perl[\d.]*|php[\
 
 
 def at_boot(programs: Iterable[str]) -> Iterator[Fact]:
-    """Units that start one of these programs when the machine boots, outside the cluster. An interpreter does not tell what it runs."""
+    """Yield the units that start one of these programs at boot, outside the cluster.
+
+    Interpreters are ignored, because their name does not show what they run.
+    """
     wanted = {each for each in programs if not _INTERPRETER.fullmatch(os.path.basename(each))}
     for link in sorted(Path("/etc/systemd/system").glob("*.wants/*.service")):
         try:

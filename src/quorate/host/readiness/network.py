@@ -1,4 +1,6 @@
-"""What a service needs of the network: its ports free, an interface in the network of its address, the names of other machines."""
+"""Readiness facts about the network: whether a service's ports are free, whether an interface is in its address's
+subnet, and the host names that it uses.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +19,14 @@ from quorate.model.untrusted import decode_json
 _HOLDER = re.compile(r'\("([^"]+)",pid=(\d+)')
 _INTERPRETERS = re.compile(
     r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$"
-)  # their other programs have ports, too
+)  # an interpreter's other scripts listen on ports too
 _COMMANDS_MAX = 20
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr")
 HOSTS = "/etc/hosts"
 
 
 class Socket(msgspec.Struct, frozen=True):
-    """A socket that waits for clients. `pid` 0: unknown."""
+    """A listening socket. `pid` is 0 if the owner is unknown."""
 
     protocol: str
     address: str
@@ -34,6 +36,8 @@ class Socket(msgspec.Struct, frozen=True):
 
 
 class Card(msgspec.Struct, frozen=True):
+    """A network interface and its addresses."""
+
     name: str
     is_up: bool
     networks: tuple[str, ...]
@@ -67,7 +71,9 @@ def cards() -> tuple[Card, ...]:
 
 
 def ports(known: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
-    """The ports of the service (`serves`), by its processes or its programs, and those of all others (`taken`)."""
+    """Yield a `serves` fact for each port of the service, identified by its processes or programs, and a `taken` fact
+    for every port in use.
+    """
     own = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
     for each in known:
         name = f"{each.protocol} {each.address} {each.port}"
@@ -84,7 +90,9 @@ def _program(pid: int) -> str:
 
 
 def commands(pids: Iterable[int]) -> dict[str, str]:
-    """How the service's processes were called, with their programs: it tells of settings that no parameter names."""
+    """Return the program and command line of each of the service's processes. They reveal settings that no parameter
+    names.
+    """
     found = {}
     for pid in sorted(pids)[:_COMMANDS_MAX]:
         try:
@@ -96,14 +104,14 @@ def commands(pids: Iterable[int]) -> dict[str, str]:
 
 
 def family(pids: Iterable[int]) -> set[int]:
-    """These processes, with all that descend from them."""
+    """Return these PIDs and those of all their descendants."""
     children: dict[int, list[int]] = {}
     for place in Path("/proc").glob("[0-9]*/stat"):
         try:
             behind = place.read_text(errors="replace").rpartition(")")[2].split()
             children.setdefault(int(behind[1]), []).append(int(place.parent.name))
         except (OSError, IndexError, ValueError):
-            continue  # it has just ended
+            continue  # the process has just exited
     found: set[int] = set()
     edge = {pid for pid in pids if pid > 1}
     while edge:
@@ -113,7 +121,9 @@ def family(pids: Iterable[int]) -> set[int]:
 
 
 def addresses(agent: str, parameters: Mapping[str, str], known: Sequence[Card]) -> Iterator[Fact]:
-    """The facts of a floating address: the network of which a card is a part, and whether that has a link."""
+    """Yield the facts for a virtual (floating) IP: the local subnet that contains it, and whether that subnet's NIC has
+    a link.
+    """
     if nic := parameters.get("nic", "").partition(":")[0]:
         yield Fact("card", nic, _state([each for each in known if each.name == nic]), "nic")
     if agent not in ADDRESS_AGENTS:
@@ -140,7 +150,7 @@ def addresses(agent: str, parameters: Mapping[str, str], known: Sequence[Card]) 
 
 
 def way_out() -> Iterator[Fact]:
-    """Whether there is a default route, to clients in other networks."""
+    """Yield whether there is a default route, which clients in other networks need."""
     found = output(["ip", "-o", "route", "show", "default"]).strip()
     yield Fact("way-out", "default", "present" if found else "")
 
@@ -150,7 +160,7 @@ def _state(found: Sequence[Card]) -> str:
 
 
 def names(texts: Iterable[str]) -> Iterator[Fact]:
-    """Names of /etc/hosts that the service's files and parameters use, with their addresses."""
+    """Yield the names in /etc/hosts that the service's files and parameters use, with their addresses."""
     try:
         rows = [line.partition("#")[0].split() for line in Path(HOSTS).read_text(errors="replace").splitlines()]
     except OSError:

@@ -1,4 +1,6 @@
-"""Which packages a service needs, in which version, and whether their files are as they were installed. Of dpkg, or of rpm."""
+"""Readiness facts about packages (dpkg or rpm): which ones a service needs, their versions, and whether their files are
+unmodified.
+"""
 
 from __future__ import annotations
 
@@ -22,14 +24,15 @@ _MERGED = ("/bin/", "/sbin/", "/lib/", "/lib64/")
 
 
 class Package(msgspec.Struct, frozen=True, kw_only=True):
-    """An installed package. `state`: as dpkg has it, "ii" when all is well."""
+    """An installed package."""
 
     version: str
-    state: str = "ii"
-    needs: tuple[str, ...] = ()
+    state: str = "ii"  # dpkg's status abbreviation; "ii" if it is properly installed
+    needs: tuple[str, ...] = ()  # its dependencies
 
 
 def installed() -> Mapping[str, Package]:
+    """Return the installed packages by name, or an empty mapping if there is neither dpkg nor rpm."""
     if shutil.which("dpkg-query"):
         asked = "${Package}\\t${db:Status-Abbrev}\\t${Version}\\t${Pre-Depends},${Depends}\\n"
         rows = (line.split("\t") for line in output(["dpkg-query", "-W", "-f", asked]).splitlines())
@@ -48,14 +51,16 @@ def installed() -> Mapping[str, Package]:
 
 
 def _names(text: str) -> tuple[str, ...]:
-    """The first of alternatives and the others: which one is installed shows by itself."""
+    """Return the package names in a dependency field, including all alternatives. Those that are not installed are
+    filtered out later.
+    """
     return tuple(
         dict.fromkeys(re.split(r"[\s(:]", part.strip())[0] for part in re.split(r"[,|]", text) if part.strip())
     )
 
 
 def owners(paths: Iterable[str]) -> dict[str, str]:
-    """Path -> package, of those that belong to one."""
+    """Return the owning package, by path, for the paths that belong to one."""
     if not shutil.which("dpkg-query"):
         return _owners_by_rpm(paths)
     asked: dict[str, str] = {}
@@ -87,7 +92,7 @@ def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:
 
 
 def with_needed(names: Iterable[str], known: Mapping[str, Package]) -> tuple[str, ...]:
-    """These packages, with those that they depend on."""
+    """Return these packages and their dependencies."""
     found = dict.fromkeys(name for name in names if name in known)
     edge = tuple(found)
     for _ in range(_DEPTH_MAX):
@@ -97,8 +102,11 @@ def with_needed(names: Iterable[str], known: Mapping[str, Package]) -> tuple[str
 
 
 def facts(known: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]) -> Iterator[Fact]:
-    """The facts of the packages to which a service's files belong. `known`: all that are installed. `files`: all that were reached and
-    exist; `programs`: those that run."""
+    """Yield the facts about the packages that own a service's files.
+
+    `installed_packages` are all packages of this node. `files` are all existing files that the service refers to.
+    `programs` are those that it runs.
+    """
     if not known:
         return
     of = owners(dict.fromkeys((*programs, *files)))
@@ -113,7 +121,7 @@ def facts(known: Mapping[str, Package], files: Iterable[str], programs: Iterable
 
 
 def _damaged(names: tuple[str, ...]) -> Iterator[Fact]:
-    """Files that are not as they were installed; settings may be changed."""
+    """Yield the files that differ from their packages. Configuration files may differ."""
     if not names:
         return
     argv = ["dpkg", "--verify", *names] if shutil.which("dpkg") else ["rpm", "--verify", *names]

@@ -1,5 +1,8 @@
-"""The files and folders that a service needs, and the facts about them: what they are, whose, and a digest of their text, without comments,
-secrets and own names."""
+"""Finds the files and directories that a service needs, and collects readiness facts about them.
+
+The facts are each path's type, mode and owner, and a digest of its text without comments, secrets and node-specific
+names. The readiness check compares them between nodes.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +22,15 @@ import msgspec
 from quorate.model.readiness import PATHS_MAX, Fact
 from quorate.model.secrets import names_a_secret
 
-# Which paths a service needs: those that its parameters name, those that these files name, and so on.
-# No knowledge of the service is used. A path counts if it is absolute, a pattern, or a word that is a file beside the file that names it.
+# Finding the paths that a service needs: those that its parameters name, those that these files name, and so on. No
+# knowledge of the service is used. A word counts as a path if it is absolute, is a glob pattern, or names a file next
+# to the file that mentions it.
 
 
 DEPTH_MAX = 5
 FILE_BYTES_MAX = 1024 * 1024
 FOLDER_ENTRIES_MAX = 100
-_WORDS_MAX = 20_000  # of one file
+_WORDS_MAX = 20_000  # per file
 _NOT_LOOKED_AT = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
 _NOT_READ = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/run", "/var/run", "/var/log", "/var/cache", "/boot")
 _ABSOLUTE = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
@@ -38,10 +42,10 @@ _PEM = re.compile(r"-----BEGIN [A-Z ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z ]
 
 
 class Reached(msgspec.Struct, frozen=True, kw_only=True):
-    """How a path was reached. `by`: the parameter or the file that names it. `depth` 0: a parameter names it."""
+    """How a path was found."""
 
-    by: str
-    depth: int = 0
+    by: str  # the parameter or file that names it
+    depth: int = 0  # 0 if a parameter names it
 
 
 def is_below(path: str, folders: Iterable[str]) -> bool:
@@ -49,7 +53,7 @@ def is_below(path: str, folders: Iterable[str]) -> bool:
 
 
 def text_of(path: str) -> str | None:
-    """The text of a file. None: it is no text, too long, or cannot be read."""
+    """Return the text of a file, or None if it is binary, too long or unreadable."""
     try:
         if not os.path.isfile(path) or os.path.getsize(path) > FILE_BYTES_MAX:
             return None
@@ -63,19 +67,19 @@ def text_of(path: str) -> str | None:
 
 
 class Reach:
-    """Finds the files that a service needs, from its parameters and the files that these name. `found`: by path, in the order in which they
-    were named. `texts`: of the files that were read. `patterns`: what each has matched."""
+    """Finds the files that a service needs, starting from its parameters and following the files that they name."""
 
     def __init__(self) -> None:
-        self.found: dict[str, Reached] = {}
-        self.texts: dict[str, str] = {}
-        self.patterns: dict[str, list[str]] = {}
+        self.found: dict[str, Reached] = {}  # in the order of discovery
+        self.texts: dict[str, str] = {}  # the content of the files that were read
+        self.patterns: dict[str, list[str]] = {}  # the matches of each glob pattern
         self.is_cut = False
         self._variables: dict[str, str] = {}
-        self._waiting: deque[tuple[str, str, tuple[str, ...], int]] = deque()  # text, who says it, folders, depth
+        # text, its origin, base directories, depth
+        self._waiting: deque[tuple[str, str, tuple[str, ...], int]] = deque()
 
     def follow(self, parameters: Mapping[str, str], files: Iterable[str] = ()) -> None:
-        """Follow all paths in the parameters. `files`: named by something else than a parameter, such as the service's unit."""
+        """Follow all paths in the parameters. `files` are further starting points, such as the service's unit files."""
         for name, value in parameters.items():
             self._variables.setdefault(name, value)
             self._waiting.append((value, name, (), 0))
@@ -148,7 +152,7 @@ class Reach:
         self._waiting.append((plain, path, tuple(dict.fromkeys((own, *folders)))[:3], depth + 1))
 
     def _list(self, path: str, folders: tuple[str, ...], depth: int) -> None:
-        """A folder of settings below /etc is read whole."""
+        """Add the entries of a configuration directory below /etc."""
         if not path.startswith("/etc/"):
             return
         try:
@@ -165,7 +169,7 @@ class Reach:
 
 
 _LINES_MAX = 5000
-_CERTIFICATES_MAX = 8  # in one file; more are a collection of authorities
+_CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
 _OWN_BY_NATURE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
 _LOGIN = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
@@ -197,7 +201,7 @@ def group_name(number: int) -> str:
 
 
 def kind_of(path: str) -> str:
-    """The kind of file at a path, behind links; "" where there is nothing."""
+    """Return the type of the file at a path, following symlinks, or "" if there is none."""
     try:
         mode = os.stat(path).st_mode
     except OSError:
@@ -206,7 +210,9 @@ def kind_of(path: str) -> str:
 
 
 class Contents:
-    """Makes salted digests of files, by which nodes compare them. `marks`: words that differ between nodes by nature."""
+    """Computes salted digests with which nodes compare files. `marks` are words that naturally differ between nodes,
+    such as names and addresses.
+    """
 
     def __init__(self, salt: bytes, marks: Sequence[str]) -> None:
         self._salt = salt[:64]
@@ -216,6 +222,9 @@ class Contents:
         )
 
     def _lines(self, text: str) -> Iterator[tuple[int, str]]:
+        """Yield (line number, normalized line) for the lines that are compared, without secrets and node-specific
+        words.
+        """
         for number, line in enumerate(text.splitlines()[:_LINES_MAX], 1):
             plain = " ".join(line.split())
             if not plain or plain[0] in "#;" or plain.startswith("//") or _OWN_BY_NATURE.match(plain):
@@ -227,7 +236,7 @@ class Contents:
             yield number, self._own.sub("(own)", plain) if self._own is not None else plain
 
     def is_own(self, name: str) -> bool:
-        """Whether it has the name or an address of a node in it."""
+        """Return whether `name` contains the name or an address of a node."""
         return self._own is not None and any(map(self._own.search, (name, *re.split(r"[./_]", name))))
 
     def _digest(self, text: str, size: int) -> str:
@@ -237,12 +246,12 @@ class Contents:
         return self._digest("\n".join(line for _, line in self._lines(text)), 16)
 
     def by_line(self, text: str) -> str:
-        """`NUMBER:DIGEST` of each line that counts, to find the first that differs."""
+        """Return `NUMBER:DIGEST` for each compared line, so that the first differing line can be found."""
         return " ".join(f"{number}:{self._digest(line, 4)}" for number, line in self._lines(text))
 
 
 def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) -> Iterator[Fact]:
-    """The facts of one path. `in_detail`: line by line."""
+    """Yield the facts about one path. With `in_detail`, the content has a digest per line."""
     kind = kind_of(path)
     yield Fact("path", path, kind, by)
     if not kind:
@@ -267,7 +276,11 @@ def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) ->
 
 
 def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]:
-    """The facts of a PEM file. Keys and certificates differ by node; a certificate must be valid, and for the names that clients use."""
+    """Yield the facts about a PEM file.
+
+    Keys and certificates differ between nodes, so their content is not compared. A certificate must be valid, and must
+    cover the names that clients use.
+    """
     if "PRIVATE KEY" in text:
         yield Fact("key", path, "present", by)
     if 0 < text.count(_CERTIFICATE.decode()) <= _CERTIFICATES_MAX:
@@ -290,8 +303,10 @@ def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]
 
 
 def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
-    """The facts of all paths that a service reaches. `disks`: mount points of the cluster's file systems. What lies on them moves with the
-    service."""
+    """Yield the facts about all paths that a service needs.
+
+    `disks` are the mount points of the cluster's file systems. Their content moves with the service, so it is skipped.
+    """
     for path, reached in reach.found.items():
         if path in disks:
             yield Fact("mount-point", path, kind_of(path), reached.by)
@@ -303,8 +318,11 @@ def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterato
 
 
 def folders_above(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
-    """The facts of the folders above a service's files. Of files that a service makes: the folder must be there before. Of those that are
-    there: each folder on the way must let it in."""
+    """Yield the facts about the parent directories of a service's files.
+
+    For a file that the service creates, its directory must exist. For an existing file, every directory on its path
+    must grant access.
+    """
     known = set(reach.found)
     for path, reached in reach.found.items():
         if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, disks):

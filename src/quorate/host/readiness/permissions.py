@@ -1,5 +1,6 @@
-"""What may keep a service from working though all of it is there: the firewall, AppArmor and SELinux, and its users and groups with their
-limits."""
+"""Readiness facts about what may block a fully installed service: the firewall, AppArmor and SELinux, and its users and
+groups with their limits.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +25,9 @@ _RULES_MAX = 500
 
 
 def firewall() -> Iterator[Fact]:
-    """The rules for packets that come in, without counters: a line for each. Sets are not read: programs fill them while they run."""
+    """Yield the rules for incoming packets, one per line and without counters. Sets are not read, because programs fill
+    them at run time.
+    """
     if shutil.which("nft"):
         rules = list(_of_nftables(output(["nft", "list", "ruleset"])))
     elif shutil.which("iptables-save"):
@@ -36,7 +39,7 @@ def firewall() -> Iterator[Fact]:
 
 
 def _of_nftables(text: str) -> Iterator[str]:
-    """The rules of all chains that packets go through on their way in."""
+    """Yield the rules of all chains that are attached to the input hook."""
     chain: list[str] = []
     for line in text.splitlines():
         plain = _COUNTED.sub("", line).strip()
@@ -51,7 +54,7 @@ def _of_nftables(text: str) -> Iterator[str]:
 
 
 def confinement(programs: Iterable[str]) -> Iterator[Fact]:
-    """Whether AppArmor or SELinux keeps them from what they are not known to do."""
+    """Yield whether AppArmor confines each program, and whether SELinux is enforcing."""
     try:
         modes = dict(re.findall(r"^(\S+) \((\w+)\)$", PROFILES.read_text(errors="replace"), re.MULTILINE))
     except OSError:
@@ -66,7 +69,7 @@ def confinement(programs: Iterable[str]) -> Iterator[Fact]:
 
 
 def limits(users: Iterable[str]) -> Iterator[Fact]:
-    """The limits that pam_limits sets for each user by name."""
+    """Yield the limits that pam_limits sets for each of the users."""
     places = [Path(LIMITS[0]), *sorted(Path(LIMITS[1]).glob("*.conf"))]
     rows: list[list[str]] = []
     for place in places:
@@ -83,7 +86,7 @@ def limits(users: Iterable[str]) -> Iterator[Fact]:
         )
 
 
-# Users and groups that a service needs: they exist, their numbers, their other groups, their shell, and whether they may still log in.
+# The users and groups that a service needs: their existence, IDs, supplementary groups, shell and account expiry.
 
 
 _PARAMETER = re.compile(
@@ -99,7 +102,7 @@ _DAY = 86_400
 
 
 def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[str, ...]:
-    """The users and groups that are named by parameters, and by lines such as `user www-data;`. Variables of the shell are no names."""
+    """Return the users and groups that parameters name, or lines such as `user www-data;`. Shell variables are ignored."""
     found = [
         value.partition(":")[0]
         for name, value in parameters.items()
@@ -111,7 +114,10 @@ def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[st
 
 
 def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
-    """The facts of a service's users and groups. `names`: of users or groups; `owners`: "user:group" of the files that were reached."""
+    """Yield the facts about a service's users and groups.
+
+    `names` are user or group names. `owners` are the "user:group" owners of the service's files.
+    """
     users = dict.fromkeys(names)
     groups = dict.fromkeys(users)
     for owner in owners:
@@ -140,7 +146,7 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
 
 
 def _has_ended(name: str) -> bool:
-    """The account's own end (`chage -E`): then `su` to it fails."""
+    """Return whether the account has expired (`chage -E`), in which case `su` to it fails."""
     try:
         with open("/etc/shadow", encoding="utf-8", errors="replace") as file:
             row = next((fields for line in file if (fields := line.rstrip("\n").split(":"))[0] == name), None)

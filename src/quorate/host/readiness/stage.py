@@ -1,6 +1,7 @@
-"""Decides which of a service's programs a check runs, and as whom: `ldd`, the agent's `validate-all` and the service's own test.
+"""Decides which programs the readiness check runs for a service, and as which user: `ldd`, the agent's `validate-all`,
+and the service's own test.
 
-All of them run in a sandbox, never on the machine itself.
+All of them run in a sandbox, never directly on the machine.
 """
 
 from __future__ import annotations
@@ -20,14 +21,16 @@ from quorate.model.sentences import Said
 from .loaded import is_program, loaded_paths, parameter_paths
 from .paths import Reach
 
-# What services say themselves of their settings: `nginx -t` and its like. They find what the agents do not look at.
+# The services' own configuration tests, such as `nginx -t`. They find errors that the agents do not check for.
 
 _Maker = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
 
 
 def _program(given: Mapping[str, str], name: str, *usual: str) -> str:
-    """The parameter's, if it is there, else the first that is."""
-    names = (given.get(name, ""), *usual)  # the default of an agent may be that of another distribution
+    """Return the path of the program that the parameter `name` gives, or else of the first installed one in `usual`, or
+    "".
+    """
+    names = (given.get(name, ""), *usual)  # an agent's default may be meant for another distribution
     return next((path for each in names if each and (path := shutil.which(each)) is not None), "")
 
 
@@ -42,6 +45,7 @@ def _apache(given: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 def _named(given: Mapping[str, str]) -> tuple[str, ...] | None:
+    """Return the test for the agent `named`, the BIND name server."""
     program = shutil.which("named-checkconf")
     return (program, given.get("named_conf") or "/etc/named.conf") if program else None
 
@@ -56,7 +60,7 @@ def _mysql(given: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 def _anything(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    """The test for the agent `anything`. haproxy is run like this, for want of an agent of its own."""
+    """Return the test for the agent `anything`, which is used to run haproxy when it has no agent of its own."""
     program, options = given.get("binfile", ""), given.get("cmdline_options", "").split()
     if os.path.basename(program) != "haproxy" or "-f" not in options[:-1]:
         return None
@@ -89,8 +93,10 @@ _TESTS: Mapping[str, _Maker] = {
 
 
 def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
-    """The test that a service has for its own configuration. None: there is no such test, or its program is missing, which is seen
-    elsewhere."""
+    """Return the command with which a service tests its own configuration.
+
+    Return None if it has no such test, or if the program is missing, which other facts report.
+    """
     maker = _TESTS.get(candidate.agent)
     given = candidate.all_parameters
     argv = maker(given) if maker is not None else None
@@ -99,7 +105,7 @@ def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
 
 _USER_PARAMETERS = ("user", "runas", "run_as", "run_as_user", "username")
 _USER_DEFAULTS = {"pgsql": "postgres", "mysql": "mysql", "mariadb": "mysql"}
-_START_AS_ROOT = ("nginx", "apache", "haproxy")  # they read their configuration before they change their user
+_START_AS_ROOT = ("nginx", "apache", "haproxy")  # they read their configuration before they switch users
 # The `validate-all` of these agents of resource-agents needs root, and does not load the service's configuration as root.
 _LOAD_NO_CONFIGURATION = ("anything", "pgsql", "mysql", "mariadb", "galera", "redis")
 _DEFAULT_CONFIGURATION = {
@@ -114,7 +120,7 @@ _DEFAULT_CONFIGURATION = {
 
 
 def service_user(candidate: Candidate) -> str:
-    """Return the user as whom the agent starts the service, or "" for root."""
+    """Return the user under which the agent starts the service, or "" for root."""
     if candidate.agent in _START_AS_ROOT:
         return ""
     parameters = candidate.all_parameters
@@ -129,9 +135,11 @@ _ELF = b"\x7fELF"
 
 
 def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list[str]) -> Iterator[Fact | Said]:
-    """Yield the libraries that the programs lack, and add those that they load to `libraries`. Sentences say what was not checked.
+    """Yield the libraries that the programs lack, and add those that they load to `libraries`. Also yield a message for
+    each skipped check.
 
-    ldd(1) may execute code of the file, and loads its libraries, so it runs without root's rights wherever that gives the answer.
+    ldd(1) may execute code from the file and loads its libraries, so it runs without root privileges whenever that is
+    enough.
     """
     for program in filter(_is_elf, programs):
         try:
@@ -158,11 +166,11 @@ def _is_elf(program: str) -> bool:
         with open(os.open(program, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as file:
             return file.read(len(_ELF)) == _ELF
     except OSError:
-        return False  # the facts of its path report it
+        return False  # the facts about its path report this
 
 
 CHECK_SECONDS = 20
-# Agents that look at the machine's own cards, or at another machine
+# Agents that inspect the machine's own NICs, or contact another machine.
 _NEED_THE_NETWORK = (
     "IPaddr2", "IPaddr", "IPsrcaddr", "IPv6addr", "SharedAddress", "Route", "ethmonitor", "ping", "pingd", "SendArp", "iface-vlan",
     "iface-bridge", "iface-macvlan", "iface-bonding", "LVM-activate", "drbd", "iSCSILogicalUnit", "iSCSITarget", "nfsserver", "exportfs",
@@ -173,7 +181,9 @@ _WORDS_MAX = 300
 
 
 def facts(look: Look, candidate: Candidate, reach: Reach, libraries: Iterable[str]) -> Iterator[Fact | Said]:
-    """Run the agent's `validate-all` and the service's own test, and yield their results. Sentences say what was not checked."""
+    """Run the agent's `validate-all` and the service's own test, and yield their results. Also yield a message for each
+    skipped check.
+    """
     test = _own_test(candidate)
     sandbox = Sandbox(
         user=service_user(candidate),
@@ -205,9 +215,10 @@ def facts(look: Look, candidate: Candidate, reach: Reach, libraries: Iterable[st
 
 
 def _validate(candidate: Candidate, sandbox: Sandbox, loads: tuple[str, ...]) -> Iterator[Fact]:
-    """Run `validate-all` as root, like every action of an agent, unless the agent may load what another user can write.
+    """Run `validate-all` as root, like every agent action, unless the agent may load files that another user can write.
 
-    Then it runs as the service's user, where only success counts: a failure may come from the missing rights. Raises NotChecked.
+    In that case it runs as the service's user, and only success counts, because a failure may be due to missing
+    privileges. Raises NotChecked.
     """
     argv, environ = (candidate.program, "validate-all"), candidate.environment
     as_root = loads
@@ -241,7 +252,10 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loads: tuple[str, ...]) ->
 
 
 def _verdict(code: int | None, text: str) -> str:
-    """The result of a test: "0", or the code with the reason. Times and process numbers are left out: nodes are compared by it."""
+    """Return a test's result: "0", "late" after a timeout, or the exit code with the reason.
+
+    Timestamps and PIDs are removed, because the result is compared between nodes.
+    """
     if code == 0:
         return "0"
     if code is None:

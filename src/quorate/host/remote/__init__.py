@@ -1,1 +1,1 @@
-"""Remote nodes: the encrypted connection, the daemon `quorate remote`, and the manager's end of it."""
+"""Remote nodes: the encrypted connection, the daemon `quorate remote`, and the manager's side of the connection."""

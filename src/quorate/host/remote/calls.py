@@ -1,7 +1,9 @@
-"""The manager's end of the connections to remote nodes: carries out `CallRemote`, `ToRemote` and `HangUp`.
+"""The manager's side of the connections to remote nodes. It executes the effects `CallRemote` (connect), `ToRemote`
+(send) and `HangUp` (disconnect).
 
-Commands that are called on a remote node are clients of this manager like those on its own socket, but may not ask for everything: a
-remote node is no member (`core/remotes/rights`). Each value that stands as `lrm://` in an entry goes there before the entry.
+Commands that run on a remote node are clients of this manager, like those on its local socket. They may not send every
+request, because a remote node is not a member (`core/remotes/rights`). If an action has secret parameters (`lrm://`),
+their values are sent to the remote node before the action.
 """
 
 from __future__ import annotations
@@ -30,18 +32,21 @@ from quorate.model.settings import SerialLink, Settings
 
 from .link import LinkBroken, RemoteLink, call
 
-QUESTIONS_MAX = 256  # of one remote node that are not answered
+QUESTIONS_MAX = 256  # unanswered requests per remote node
 CALLER_CHARACTERS_MAX = (
     64 * 1024
-)  # the name of who asks there, and those of his groups: all members keep who has changed something
+)  # limit on a remote caller's user and group names, because all members store who made a change
 _POKE = remote.encode(remote.Poke())
 _RC_PERMISSION, _RC_BUSY = 4, 11
 Post = Callable[[events.Outer], None]
 
 
 class Calls:
-    """The manager's connections to remote nodes. `post` takes the events for the manager; `heard` waits until it has handled what a remote
-    node has said: so that comes in turn with all else, however much it is. Made inside the running loop."""
+    """The manager's connections to remote nodes. Create it inside the running event loop.
+
+    `post` delivers events to the manager. `wait_until_handled` waits until the manager has handled a remote node's
+    messages. This flow control makes them take turns with all other events, however many there are.
+    """
 
     def __init__(
         self, settings: Settings, secrets: Path, post: Post, heard: Callable[[str], Awaitable[None]] | None = None
@@ -53,7 +58,8 @@ class Calls:
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by remote node
         self._links: dict[str, RemoteLink] = {}
         self._ending: set[asyncio.Task[None]] = set()
-        self._clients: dict[int, tuple[RemoteLink, str, int]] = {}  # connection, remote node, its own number
+        # by local client number: connection, remote node, the client's number there
+        self._clients: dict[int, tuple[RemoteLink, str, int]] = {}
         self._next = remote.FIRST_CLIENT
 
     def perform(self, effect: effects.CallRemote | effects.ToRemote | effects.HangUp) -> None:
@@ -116,7 +122,10 @@ class Calls:
                 self._post(events.ClientGone(client=number))
 
     def _located(self, effect: effects.CallRemote) -> effects.CallRemote:
-        """A container without an address of its own is reached at its machine. No name server has to know the name of a member."""
+        """Replace a member's name in the effect with its link address.
+
+        A container without its own address is reached at its host, and this way the host's name need not be in DNS.
+        """
         if not effect.is_of_machine:
             return effect
         links = (link for link in self._settings.links if not isinstance(link, SerialLink))
@@ -127,8 +136,9 @@ class Calls:
 
     @staticmethod
     async def _reach(effect: effects.CallRemote, keys: remote_key.RemoteKey) -> RemoteLink:
-        """Connect to a remote node, and try each key. While the cluster's key is being changed the remote node may have the former one.
-        Raises LinkBroken."""
+        """Connect to a remote node, trying each key, because during a key rotation it may still have the previous one.
+        Raises LinkBroken.
+        """
         for key in keys.keys[:-1]:
             try:
                 return await call(effect.address, effect.port, key)
@@ -143,7 +153,9 @@ class Calls:
         link.send(remote.encode(message))
 
     def _values(self, request: ActionRequest) -> tuple[Secret, ...]:
-        """One that is not here is missed there, by the agent's runner, which says so."""
+        """Return the secrets that an action needs. A secret that is missing here is skipped, and the remote agent
+        runner reports it.
+        """
         resource, found = request.resource.partition(":")[0], []
         for name in [name for name, value in request.parameters.items() if value == MARK]:
             try:
@@ -179,7 +191,8 @@ class Calls:
             number, self._next = self._next, self._next + 1
             self._clients[number] = (link, node, asked.client)
         if isinstance(request, protocol.AttributeSet | protocol.AttributeQuery) and request.node is None:
-            request = msgspec.structs.replace(request, node=node)  # who asks means his own
+            # a request without a node means the caller's own node
+            request = msgspec.structs.replace(request, node=node)
         event = events.Asked(
             client=number, uid=asked.uid, user=asked.user, groups=asked.groups, request=request, remote=node
         )
@@ -191,7 +204,7 @@ class Calls:
             self._post(events.ClientGone(client=number))
 
     def answer(self, number: int, answer: protocol.Answer) -> None:
-        """Send an answer to a client on a remote node, which is one with a number from `remote.FIRST_CLIENT` on."""
+        """Send an answer to a client on a remote node. Such clients have numbers from `remote.FIRST_CLIENT` upwards."""
         found = self._clients.get(number)
         if found is None:
             return

@@ -1,9 +1,11 @@
-"""`quorate remote`: runs the agents of a machine that is no member of the cluster.
+"""`quorate remote`: the daemon that runs agents on a machine that is not a cluster member, like Pacemaker Remote.
 
-It listens, and a node of the cluster connects (`host/remote/calls`). What is decided is in `core/remotes/node`. Commands that agents and
-people call here reach the cluster over the same connection, through a socket like that of a cluster node's manager.
+It listens, and a cluster node connects to it (`host/remote/calls`). The decisions are made in `core/remotes/node`.
+Commands that agents and users run here reach the cluster over the same connection, through a local socket like that of
+a cluster node's manager.
 
-Exit codes: 0 the cluster has let this node go, or none was connected; 1 it cannot listen; 78 the key file.
+Exit codes: 0 the cluster has released this node, or no cluster was connected; 1 it cannot listen; 78 the key file
+cannot be used.
 """
 
 from __future__ import annotations
@@ -46,14 +48,16 @@ from quorate.model.state import left_running, optional_parts
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 
-# Timers by name on an asyncio loop, by the core's clock.
+# Named timers on an asyncio loop, using the core's clock.
 
 
-_ALARM_LOOK_S = 1.0  # asyncio's clock stands still while the machine sleeps
+_ALARM_LOOK_S = 1.0  # asyncio's clock stops while the machine is suspended
 
 
 class Alarm:
-    """Named timers on the event loop. `fire` gets the name of each timer that is due, never from inside a call."""
+    """Named timers on the event loop. `fire` is called with the name of each due timer, never from inside a method
+    call.
+    """
 
     def __init__(self, fire: Callable[[str], None]) -> None:
         self._fire = fire
@@ -86,16 +90,16 @@ class Alarm:
 
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
-SOCKET = "manager.sock"  # where commands look for a cluster
-CALLERS_MAX = 16  # of whom nobody knows yet whether they are of the cluster
+SOCKET = "manager.sock"  # where commands expect the cluster's socket
+CALLERS_MAX = 16  # connections that are not authenticated yet
 _POKE = remote.encode(remote.Poke())
-_LOOK_S = 5.0  # between two looks for clients that are stuck
+_LOOK_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
-_NOBODY = 0  # the number of no client
+_NOBODY = 0  # a client number that is never assigned
 
 
 class Daemon:
-    """The daemon of a remote node. It is made inside the running loop; `finished` gives the exit code."""
+    """The daemon of a remote node. Create it inside the running event loop. The future `finished` yields the exit code."""
 
     def __init__(self, key_file: Path, name: str, run: Path, log: Log, boot_id: str = "") -> None:
         self.finished: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -120,7 +124,7 @@ class Daemon:
         self._session: RemoteLink | None = None
         self._callers: dict[
             asyncio.Task[None], str
-        ] = {}  # the oldest first; from where, "" once it has proved to be of the cluster
+        ] = {}  # oldest first; the peer's address, or "" once it is authenticated
         self._stranger_told_at = -SECOND
         self._wall = -1
         self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # by attribute
@@ -128,7 +132,7 @@ class Daemon:
         self._looking = asyncio.get_running_loop().create_task(self._look())
 
     async def serve(self, address: str | None, port: int) -> int:
-        """Serve the cluster until this process is told to stop, and the cluster has let it go."""
+        """Serve the cluster until this process is asked to stop and the cluster has released it."""
         for orphan in self._agents.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             self._log.write(
@@ -164,7 +168,7 @@ class Daemon:
 
     def _asked_to_stop(self) -> None:
         if self._node.is_leaving:
-            self._finish()  # told twice: at once
+            self._finish()  # on a second signal, exit at once
             return
         self._log.write("notice", "stopping", {"process": "The remote node", "cause": "it was told to"})
         self._carry_out(self._node.leave())
@@ -181,7 +185,7 @@ class Daemon:
             self._report(optional_parts.ATTRIBUTE, optional_parts.encode(self._guards.list_disabled()))
 
     def _report(self, name: str, value: str | None) -> None:
-        """Set a private attribute of this node: when its value changes, and again in each new session."""
+        """Set a private attribute of this node when its value changes, and again in each new session."""
         session, reported = self._reported.get(name, (None, None))
         if self._session is None or (value == reported and (value is None or session is self._session)):
             return
@@ -235,8 +239,11 @@ class Daemon:
             )
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Accept a connection. For one more, the address that has most strangers loses its oldest: who connects and says nothing keeps no
-        host of the cluster out."""
+        """Accept a connection.
+
+        If too many are unauthenticated, the address with the most loses its oldest. A client that connects and stays
+        silent therefore cannot lock out a cluster node.
+        """
         strangers = {task: address for task, address in self._callers.items() if address}
         if len(strangers) >= CALLERS_MAX:
             most = Counter(strangers.values()).most_common(1)[0][0]
@@ -253,7 +260,7 @@ class Daemon:
             link.send(remote.encode(self._node.greeting))
             begin = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
         except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:
-            if clock.now() - self._stranger_told_at > SECOND:  # a flood of them must not fill the disk
+            if clock.now() - self._stranger_told_at > SECOND:  # rate limit: a flood must not fill the disk
                 self._stranger_told_at = clock.now()
                 self._log.write("warning", "remote-caller", {"peer": peer, "cause": str(error)})
             return
@@ -280,7 +287,7 @@ class Daemon:
         cause = "it was ended"
 
         def hear(data: bytes) -> None:
-            if self._session is link:  # of a host that another one has followed, some may still be on its way
+            if self._session is link:  # messages from a host that another one has replaced may still arrive
                 self._hear(data)
 
         try:
@@ -295,7 +302,7 @@ class Daemon:
                 self._carry_out(self._node.lost(clock.now()))
 
     def _keys(self) -> Sequence[AuthKey]:
-        """The keys of the key file. It is read for each caller: a new file counts at once."""
+        """Return the keys in the key file. It is read for each connection, so a new file takes effect at once."""
         return load_key(self._key_file).keys
 
     def _hear(self, data: bytes) -> None:
@@ -307,7 +314,8 @@ class Daemon:
                 self._ipc.answer(message.client, message.answer)
             case remote.Secrets():
                 try:
-                    self._secrets.overwrite(message.secrets)  # the connection orders them, not the clocks of its nodes
+                    # ordered by the connection, not by the nodes' clocks
+                    self._secrets.overwrite(message.secrets)
                 except SecretError as error:
                     self._log.write("error", "remote-values", {"error": str(error)})
             case remote.Keys():
@@ -316,11 +324,12 @@ class Daemon:
                 self._carry_out(self._node.hears(message, clock.now()))
 
     def _renew(self, text: str) -> None:
-        """The cluster's key is being changed, so this node's is."""
+        """Store this node's new key during a rotation of the cluster's key."""
         try:
             if load_key(self._key_file) == remote_key.parse(text, "the new key"):
                 return
-            atomic_file.write(self._key_file.resolve(), text.encode(), 0o600)  # a link to it stays one
+            # keep a symlink to the file intact
+            atomic_file.write(self._key_file.resolve(), text.encode(), 0o600)
         except (OSError, AuthKeyError) as error:
             self._log.write(
                 "error",
@@ -331,7 +340,7 @@ class Daemon:
             self._log.write("notice", "remote-renewed", {"file": str(self._key_file)})
 
     def _asked(self, event: events.Event) -> None:
-        """Pass a request from the local socket to the cluster, as from the user whom the kernel names."""
+        """Forward a request from the local socket to the cluster, on behalf of the user that the kernel has identified."""
         match event:
             case events.Asked(request=request) if self._session is None:
                 why = "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
@@ -348,12 +357,12 @@ class Daemon:
 
 
 def _address_of(writer: asyncio.StreamWriter) -> str:
-    """The address of a caller; "?" for one who has gone."""
+    """Return the peer's address, or "?" if it has disconnected."""
     return str((writer.get_extra_info("peername") or ("?",))[0])
 
 
 def is_in_use(path: Path) -> bool:
-    """Whether somebody listens there."""
+    """Return whether a process listens on the socket at `path`."""
     try:
         connect(path).close()
     except OSError:
@@ -369,7 +378,7 @@ def load_key(path: Path) -> remote_key.RemoteKey:
 def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
     """Serve the cluster as a remote node until the daemon is stopped, and return the exit code."""
     os.umask(places.UMASK)
-    given = os.environ.pop(bundles.VARIABLE, "")  # in the container of a bundle
+    given = os.environ.pop(bundles.VARIABLE, "")  # set in the container of a bundle
     if given:
         container.leave_process_one()
         key_file, log_file = given, log_file or container.log_file()

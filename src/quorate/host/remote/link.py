@@ -1,6 +1,8 @@
-"""One connection between a cluster node and a remote node, on asyncio: greeted, sealed, in bounded frames, with a deadline for silence.
+"""One asyncio connection between a cluster node and a remote node, with a handshake, encryption, bounded frames and an
+idle timeout.
 
-Frames: 4 bytes length, big endian, then the sealed message. Nothing that a stranger sends is read further than its `HELLO_BYTES`.
+A frame is a 4-byte big-endian length followed by the encrypted message. No more than `HELLO_BYTES` is read from an
+unauthenticated peer.
 """
 
 from __future__ import annotations
@@ -22,14 +24,18 @@ _LANGUAGE = handshake.Language(b"quorate-remote-1", b"quorate remote connection 
 
 
 class ClusterSide(handshake.Caller):
-    """The cluster's side, which speaks first."""
+    """The cluster's side of the handshake, which is the initiator."""
 
     def __init__(self, key: AuthKey) -> None:
         super().__init__(_LANGUAGE, _secret(key))
 
 
 def answered(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, Seal]:
-    """The remote node's side: what it says to a caller's `HELLO_BYTES`, and its seal. Raises Forged."""
+    """Perform the remote node's side of the handshake. Return the reply to the initiator's hello, and the session's
+    cipher.
+
+    Raises Forged.
+    """
     if not hello.startswith(_LANGUAGE.magic):
         raise Forged("it does not speak as a quorate of this version does")
     epoch = hello[MAGIC_BYTES]
@@ -45,22 +51,22 @@ def _secret(key: AuthKey) -> handshake.Secret:
     return handshake.Secret(key.secret, key.epoch)
 
 
-CONNECT_S = 2.0  # a machine that is there answers at once, however busy it is; one that comes back is soon called again
+# a running machine accepts at once, however busy it is; a short timeout soon reaches one that comes back
+CONNECT_S = 2.0
 GREETING_S = 5.0
 GREETING_BYTES_MAX = 64 * 1024
-POKE_S = 1.0  # between two signs of life
-SILENCE_S = 5.0  # then the other side is lost
+POKE_S = 1.0  # time between keepalives
+SILENCE_S = 5.0  # after this much silence the peer is considered lost
 FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message
-WAITING_BYTES_MAX = 2 * FRAME_BYTES_MAX  # of what the other side has not taken
+WAITING_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet
 
 
 class LinkBroken(Exception):
-    """The connection cannot be made, or is over; one sentence."""
+    """The connection cannot be established or has ended. The message is one sentence."""
 
 
 class RemoteLink:
-    """An encrypted connection between a cluster node and a remote node. `send` never waits. `serve` gives every message to `hear`, and ends
-    with Broken."""
+    """An encrypted connection between a cluster node and a remote node. `send` never blocks."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, seal: Seal) -> None:
         self._reader = reader
@@ -74,9 +80,9 @@ class RemoteLink:
     def send(self, data: bytes) -> None:
         transport = self._writer.transport
         if transport.is_closing():
-            return  # `serve` tells it
+            return  # `serve` reports it
         if len(data) > FRAME_BYTES_MAX - TAG_BYTES or transport.get_write_buffer_size() > WAITING_BYTES_MAX:
-            transport.abort()  # it takes nothing: to wait longer would fill the memory
+            transport.abort()  # the peer does not read, and buffering more would fill the memory
             return
         sealed = self._seal.seal(data)
         self._writer.write(frames.frame(sealed))
@@ -84,8 +90,11 @@ class RemoteLink:
     async def serve(
         self, hear: Callable[[bytes], None], poke: bytes, handled: Callable[[], Awaitable[None]] | None = None
     ) -> None:
-        """Receive messages until the connection ends, which is always by Broken. `poke`: the message that says nothing but that this side
-        lives. `handled`: awaited before the next message is read, so that the other side cannot say more than is worked off."""
+        """Pass each received message to `on_message` until the connection ends, which always raises LinkBroken.
+
+        `keepalive` is the message that is sent periodically to show that this side is alive. `wait_until_handled` is
+        awaited before each further read, so that the peer cannot send faster than its messages are handled.
+        """
         poking = asyncio.get_running_loop().create_task(self._poke(poke))
         try:
             while True:
@@ -97,7 +106,10 @@ class RemoteLink:
             self.close()
 
     async def receive(self, seconds: float, longest: int = FRAME_BYTES_MAX) -> bytes:
-        """The next message. `longest`: little is read of one who may have recorded another's greeting. Raises LinkBroken."""
+        """Return the next message. Raises LinkBroken.
+
+        `longest` limits its size, which should be small for a peer that may be replaying a recorded handshake.
+        """
         try:
             async with asyncio.timeout(seconds):
                 return self._seal.open(await frames.read(self._reader, longest))
@@ -114,7 +126,7 @@ class RemoteLink:
             self.send(data)
 
     def close(self) -> None:
-        """What was sent still goes out."""
+        """Close the connection. Data that was already sent is still delivered."""
         self._writer.close()
 
 
@@ -145,7 +157,9 @@ async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
 
 
 async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, keys: Sequence[AuthKey]) -> RemoteLink:
-    """A caller, on the remote node. Raises LinkBroken; then the connection is closed."""
+    """Perform the handshake on a connection that the remote node has accepted. Raises LinkBroken, after closing the
+    connection.
+    """
     try:
         async with asyncio.timeout(GREETING_S):
             _set(writer)
@@ -161,7 +175,7 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
 
 
 def _set(writer: asyncio.StreamWriter) -> None:
-    """Set a connection up so that small messages go at once."""
+    """Disable Nagle's algorithm, so that small messages are sent at once."""
     connection = writer.get_extra_info("socket")
     if connection is not None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -169,5 +183,5 @@ def _set(writer: asyncio.StreamWriter) -> None:
 
 def _said(error: Exception) -> str:
     if isinstance(error, OSError) and error.errno and error.errno > 0:
-        return os.strerror(error.errno)  # asyncio's own words are longer
+        return os.strerror(error.errno)  # asyncio's own message is longer
     return str(error)

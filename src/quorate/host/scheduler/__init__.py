@@ -1,1 +1,1 @@
-"""The scheduler's process."""
+"""The scheduler worker process."""

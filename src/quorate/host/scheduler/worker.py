@@ -1,10 +1,12 @@
-"""The scheduler's process: kept warm, one run at a time, so that a large run delays nothing else on the node.
+"""The scheduler worker: a long-lived process that does one run at a time, so that a large run delays nothing else on
+the node.
 
-It listens on `RUN_DIR/scheduler.sock` (the same user only) for frames of msgpack: `SchedulerJob` in, `SchedulerResult` out. Inputs
-are kept for people as `STATE_DIR/pengine/pe-input-N.bz2`, as many as the option pe-input-series-max says, written after the
-answer has gone, while the next run may go on.
-Memory is bounded by RLIMIT_AS; a run that exceeds it ends as an error. The time limit is the caller's: it kills the
-process.
+It listens on `RUN_DIR/scheduler.sock` (same user only) for msgpack frames, and answers each `SchedulerJob` with a
+`SchedulerResult`. Inputs are saved for troubleshooting as `STATE_DIR/pengine/pe-input-N.bz2`, up to the number in the
+option pe-input-series-max. They are written after the answer is sent, while the next run may proceed.
+
+Memory is bounded by RLIMIT_AS, and a run that exceeds it fails with an error. The caller enforces the time limit by
+killing the process.
 """
 
 from __future__ import annotations
@@ -39,21 +41,21 @@ from quorate.model.messages import protocol
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.zones import LocalTime
 
-INPUTS_MAX = 4_000  # whatever the option says
+INPUTS_MAX = 4_000  # upper limit, regardless of the option
 KEPT = 400
-WAITING_MAX = 4  # inputs in memory that are still to be written
+WAITING_MAX = 4  # inputs in memory that are not written yet
 NICE = 10
 _MEMORY_MAX = 4 * 1024**3
 _READ_BYTES = 1024 * 1024
 
 
 class SchedulerJob(msgspec.Struct, frozen=True, array_like=True):
-    """Schedule this CIB as of `wall`. `kept`: how many inputs are kept; negative: as many as possible."""
+    """A request to schedule a CIB at the wall-clock time `wall`."""
 
     key: int
     wall: int
     cib: bytes
-    kept: int = KEPT
+    kept: int = KEPT  # how many inputs are kept; negative means as many as possible
 
 
 class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
@@ -66,7 +68,7 @@ class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
 
 
 class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
-    """The first frame to whoever connects: whom to kill when a run takes too long."""
+    """The first frame on each connection. `process` is the PID to kill if a run takes too long."""
 
     process: int
 
@@ -75,8 +77,11 @@ Schedule = Callable[[bytes, int], tuple[Graph, tuple[str, ...]]]
 
 
 class Inputs:
-    """The last inputs of the scheduler, numbered round. A thread writes them: to pack a large one takes several times as long as the
-    decision, and the next decision may be what a service waits for."""
+    """The most recent scheduler inputs, in files whose numbers wrap around.
+
+    A thread writes them, because compressing a large input takes several times as long as scheduling it, and a service
+    may be waiting for the next run.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -90,11 +95,11 @@ class Inputs:
             self._next = 0
 
     def name(self, kept: int = KEPT) -> str:
-        """The file name of the next input; "" when none is kept."""
+        """Return the file name of the next input, or "" if no inputs are kept."""
         return str(self._path(self._next % most)) if (most := _most(kept)) else ""
 
     def keep(self, cib: bytes, kept: int = KEPT) -> None:
-        """Queue an input to be written. Returns at once, unless WAITING_MAX are still to be written."""
+        """Queue an input for writing. This blocks only if WAITING_MAX inputs are already queued."""
         if self._thread is None:
             self._thread = threading.Thread(target=self._work, name="inputs", daemon=True)
             self._thread.start()
@@ -111,8 +116,8 @@ class Inputs:
         return self._directory / f"pe-input-{number}.bz2"
 
     def _work(self) -> None:
-        os.nice(NICE)  # of this thread alone, as Linux has it: a decision goes first
-        dropped = -1  # nothing has been kept since the start
+        os.nice(NICE)  # on Linux this affects only this thread, so scheduling runs have priority
+        dropped = -1  # no limit has been applied yet
         while True:
             number, most, cib = self._jobs.get()
             if most != dropped:
@@ -124,11 +129,11 @@ class Inputs:
             self._jobs.task_done()
 
     def _write(self, number: int, cib: bytes) -> None:
-        """Write one input. Losing one is no harm: nothing but people's curiosity depends on it."""
+        """Write one input. Errors are ignored, because inputs serve only for troubleshooting."""
         with contextlib.suppress(OSError):
             atomic_file.write(
                 self._path(number), bz2.compress(cib, 6), 0o640, durable=False, is_masked=True
-            )  # passwords are in it
+            )  # it contains passwords
             self._mark.write_text(str(number))
 
     def _drop(self, most: int) -> None:
@@ -145,7 +150,7 @@ def _most(kept: int) -> int:
 
 
 def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log) -> None:
-    """Serve for ever: one connection after the other, one piece of work after the other."""
+    """Serve forever, one connection and one job at a time."""
     listener.setblocking(True)
     while True:
         connection, _ = listener.accept()
@@ -164,10 +169,11 @@ def _converse(connection: socket.socket, schedule: Schedule, inputs: Inputs) -> 
     while data := connection.recv(_READ_BYTES):
         for one in reader.feed(data):
             _answer(connection, decode_msgpack(one, SchedulerJob), schedule, inputs)
-            gc.collect()  # what a decision leaves behind; never in the middle of one, where it takes a tenth of the time
+            gc.collect()  # collect between runs only: during a run, collection takes a tenth of the time
             if len(one) >= memory.LARGE:
                 memory.give_back()
-        connection.settimeout(PATIENCE_NS / SECOND if reader.held else None)  # half sent, nobody else would be served
+        # a half-sent job must not block other clients forever
+        connection.settimeout(PATIENCE_NS / SECOND if reader.held else None)
 
 
 def _answer(connection: socket.socket, work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> None:
@@ -185,7 +191,7 @@ def _run(work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerRes
         graph, messages = schedule(work.cib, work.wall)
     except MemoryError:
         error = "the scheduler ran out of memory"
-    except Exception as failure:  # an error of ours: the input is kept, and says how to repeat it
+    except Exception as failure:  # an internal error; the saved input allows reproducing it
         error = f"{type(failure).__name__}: {failure}"
     return SchedulerResult(
         key=work.key,
@@ -198,8 +204,10 @@ def _run(work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerRes
 
 
 def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
-    """Run the scheduler, and return the graph with its warnings and errors. Raises what the CIB or the scheduler raises; the worker turns
-    it into an answer."""
+    """Run the scheduler, and return the transition graph with the warnings and errors.
+
+    Exceptions from the CIB or the scheduler propagate, and the worker turns them into an error result.
+    """
     result = schedule_bytes(cib, LocalTime(wall, clock.zone()))
     told = (message for message in result.messages if message.level in ("error", "warning"))
     return result.graph, tuple(
@@ -215,12 +223,12 @@ def bound_memory() -> None:
 
 
 def run(chosen: settings.Settings) -> int:
-    """The process, once forked or started."""
+    """Run the worker process."""
     where = places.places(chosen)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     bound_memory()
-    gc.disable()  # see _converse
+    gc.disable()  # see _serve_connection
     log = Log(chosen.node, "scheduler", chosen.log_file)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
     serve(listen(where.worker_socket), schedule, Inputs(where.state / "pengine"), log)
@@ -228,7 +236,7 @@ def run(chosen: settings.Settings) -> int:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    import argparse  # the supervisor has this module, too, and never asks for arguments
+    import argparse  # imported late: the supervisor also imports this module, and never parses arguments
 
     parser = argparse.ArgumentParser(prog="quorate-scheduler", description="The scheduler's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")

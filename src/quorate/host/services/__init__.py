@@ -1,1 +1,1 @@
-"""The services of this node: which processes belong to each, and what becomes of them."""
+"""Tracks this node's services: which processes belong to each, when they exit, and what a stop leaves behind."""

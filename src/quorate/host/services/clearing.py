@@ -1,6 +1,6 @@
 """Kills what is left of a service after its agent has reported a successful stop.
 
-`core/leftovers.py` decides which processes that is. This module decides when they get which signal.
+`core/leftovers.py` decides which processes belong to the service. This module decides when they get which signal.
 """
 
 from __future__ import annotations
@@ -17,13 +17,14 @@ from quorate.model.ids import SECOND
 from .processes import Process, ProcessKey
 from .survey import USER_SWITCHES, LivingProcess, Survey
 
-GRACE_S = 0.2  # for what is just exiting by itself
-PATIENCE_S = 2.0  # between SIGTERM and SIGKILL for a process that has nothing to save
-TERM_SHARE = 2 / 3  # of the stop's remaining time, between SIGTERM and SIGKILL for all others
+GRACE_S = 0.2  # for processes that are already exiting
+PATIENCE_S = 2.0  # between SIGTERM and SIGKILL, for a process that has nothing to save
+TERM_SHARE = 2 / 3  # share of the stop's remaining time between SIGTERM and SIGKILL, for all other processes
 POLL_S = 0.05
 POLL_S_MAX = 0.5
-LEAST_S = 1.0  # also after an agent that needed all its time, because a failed stop gets the node fenced
-AFTER_SIGKILL_S = 0.3  # the least time between SIGKILL for all and the failure of the stop
+# minimum time, even if the agent used its whole timeout, because a failed stop gets the node fenced
+LEAST_S = 1.0
+AFTER_SIGKILL_S = 0.3  # minimum time between sending SIGKILL to all and failing the stop
 NAMED_MAX = 10
 
 
@@ -31,15 +32,16 @@ class Remains(msgspec.Struct, frozen=True, kw_only=True):
     """The processes that were still running after an agent's stop."""
 
     killed: tuple[Process, ...] = ()
-    surviving: tuple[Process, ...] = ()  # they belong to the service, and SIGKILL has not ended them
-    left: tuple[Process, ...] = ()  # on purpose
+    surviving: tuple[Process, ...] = ()  # they belong to the service and have survived SIGKILL
+    left: tuple[Process, ...] = ()  # left running on purpose
 
 
 class Clearing:
-    """Kills the remaining processes of one service, and calls `then` once.
+    """Kills the remaining processes of one service, and calls `on_done` once.
 
     `find` returns the service's processes, given those that were seen earlier. `describe` returns the facts about them.
-    `worker_programs` are those of main processes that had died before the stop."""
+    `worker_programs` are the programs of main processes that had died before the stop.
+    """
 
     def __init__(
         self,
@@ -61,7 +63,7 @@ class Clearing:
         self._found_at: dict[ProcessKey, float] = {}
         self._terminated: set[Process] = set()
         self._decided_at: float | None = None
-        self._killed_at: float | None = None  # the first round in which all got SIGKILL
+        self._killed_at: float | None = None  # the first round in which all processes got SIGKILL
 
     def poll(self) -> None:
         """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
@@ -75,7 +77,7 @@ class Clearing:
         self._classify(living, elapsed)
         own = [entry for entry in living.values() if entry.process.key in self._own]
         if self._killed_at is None and elapsed >= self._limit * TERM_SHARE:
-            self._killed_at = elapsed  # after the limit, if the manager was busy
+            self._killed_at = elapsed  # this may be after the limit, if the manager was busy
         deadline = max(
             self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S, (self._killed_at or 0.0) + AFTER_SIGKILL_S
         )
@@ -100,7 +102,9 @@ class Clearing:
         return len(mains) > 1 and not any(main.has_exited for main in mains)
 
     def _classify(self, living: Survey, elapsed: float) -> None:
-        """Judge the processes that are new. An earlier verdict stands, because killing one process changes the facts about the others."""
+        """Classify the new processes. Earlier verdicts stand, because killing one process changes the facts about the
+        others.
+        """
         keys = {pid: entry.process.key for pid, entry in living.items()}
         new = [pid for pid, key in keys.items() if key not in self._own and key not in self._left]
         if not new:
@@ -127,7 +131,7 @@ class Clearing:
         if elapsed >= self._limit * TERM_SHARE or (has_nothing_to_save and elapsed >= found_at + PATIENCE_S):
             process.send(signal.SIGKILL)
         elif process.name in USER_SWITCHES and has_children:
-            return  # it exits with its child, and would answer SIGTERM by killing that child after two seconds
+            return  # it exits with its child, and on SIGTERM it would kill that child after two seconds
         elif not (
             process in self._terminated
             or entry.stat.ignores_sigterm
@@ -139,5 +143,5 @@ class Clearing:
 
 
 def format_processes(processes: Collection[Process]) -> tuple[str, ...]:
-    """Name processes for people, as in "12 (nginx)". Of very many, only the first are named."""
+    """Format processes for messages, as in "12 (nginx)". Only the first NAMED_MAX are included."""
     return tuple(f"{process.pid} ({process.name or '?'})" for process in list(processes)[:NAMED_MAX])

@@ -1,6 +1,7 @@
-"""Finds out how a process has exited that is not a child of this one, and whether that was a crash.
+"""Finds out how a process exited although it is not a child of this one, and whether that was a crash.
 
-Source: PIDFD_GET_INFO in the kernel's include/uapi/linux/pidfd.h (exit status since Linux 6.15); proc_pid_stat(5), field 52.
+Source: PIDFD_GET_INFO in the kernel's include/uapi/linux/pidfd.h (exit status since Linux 6.15); proc_pid_stat(5),
+field 52.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 def wait_status(process: Process, pidfd: int) -> int | None:
     """Return the wait status of a process that has exited, or None if the kernel does not reveal it.
 
-    /proc has it until the parent reaps the process, and the pidfd has it afterwards. So they are asked in this order."""
+    /proc has the status until the parent reaps the process, and the pidfd has it afterwards, so they are read in this
+    order.
+    """
     stat = read_stat(process.pid)
     if stat is not None and stat.began == process.began:
         return stat.wait_status
@@ -33,7 +36,9 @@ def wait_status(process: Process, pidfd: int) -> int | None:
 
 
 def is_crash(status: int | None) -> bool:
-    """Return whether a wait status shows that nobody asked the process to stop. Shells and Java exit with 128 plus the signal."""
+    """Return whether a wait status shows a crash instead of a requested stop. Shells and Java exit with 128 plus the
+    signal number.
+    """
     if status is None:
         return False
     if os.WIFSIGNALED(status):

@@ -1,4 +1,8 @@
-"""Chooses the processes of a service that the kernel watches, and reports their exits with what they mean for the service."""
+"""Selects the processes of a service that the kernel watches, and reports their exits and what they mean for the
+service.
+
+In this file, a supervisor is a watched ancestor of a process within the same service, not quorate's own supervisor.
+"""
 
 from __future__ import annotations
 
@@ -16,16 +20,16 @@ from .exit_status import is_crash
 from .processes import Process, children, line_below, look, ticks_ago
 from .watching import KernelWatch
 
-RESTLESS = 3  # harmless exits below a main process, after which only the main processes are watched
-WATCHED_MAX = 16  # main processes of a service, the oldest: each costs descriptors, of which the manager has 1024
-HEARD_WITHIN_S = 1.0  # a supervisor may fork again before this manager hears of its child's exit
+RESTLESS = 3  # after this many benign exits below a main process, only the main processes are watched
+WATCHED_MAX = 16  # the oldest main processes per service; each costs descriptors, and the manager has only 1024
+HEARD_WITHIN_S = 1.0  # a supervisor may fork again before this manager notices its child's exit
 
 
 class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
-    """The exit of a watched process, after which no monitor has found the service running yet."""
+    """The exit of a watched process, kept until a monitor finds the service running again."""
 
-    heard: int  # clock ticks after boot
-    supervisors: tuple[Process, ...]  # the processes above it
+    heard: int  # when the exit was noticed, in clock ticks since boot
+    supervisors: tuple[Process, ...]  # its living ancestors among the watched processes
     has_crashed: bool
 
 
@@ -44,22 +48,25 @@ class ExitWatch:
         self._report = report
         self._lines: dict[
             str, tuple[tuple[Process, ...], ...]
-        ] = {}  # of what is watched: each process below the one before
-        self._changed: set[str] = set()  # services that have had an event since their processes were chosen
-        self._restless: Counter[str] = Counter()  # how often the exit of a process below another one meant nothing
+        ] = {}  # the watched chains of processes; each process is the child of the one before
+        self._changed: set[str] = set()  # services that have had an event since their processes were selected
+        self._restless: Counter[str] = Counter()  # how often the exit of a descendant had no consequence
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
 
     @guarded(None)
     def watch(self, service: str, mains: Iterable[Process], group: Path | None) -> None:
-        """Watch the main processes of a service, and the line of only children below each."""
+        """Watch the main processes of a service and, below each, the chain of processes that are the only child of
+        their parent.
+        """
         oldest = sorted(mains, key=lambda main: (main.began, main.pid))[:WATCHED_MAX]
-        is_restless = self._restless[service] >= RESTLESS  # a script that starts one program after the other
+        # such as a script that starts one program after another
+        is_restless = self._restless[service] >= RESTLESS
         self._lines[service] = tuple((main,) if is_restless else line_below(main) for main in oldest)
         self.kernel.watch(service, dict.fromkeys(process for line in self._lines[service] for process in line), group)
 
     @guarded(False)
     def is_current(self, service: str) -> bool:
-        """Return whether a service is watched, and has had no event since its processes were chosen."""
+        """Return whether a service is watched and has had no event since its processes were selected."""
         return service not in self._changed and self.kernel.watches(service)
 
     @guarded(False)
@@ -80,7 +87,7 @@ class ExitWatch:
         )
 
     def supervisors_of_crashed(self, service: str) -> list[Process]:
-        """Return the processes below which one has crashed."""
+        """Return the supervisors of the service's crashed processes."""
         return [
             process
             for exit in self._exits.get(service, {}).values()
@@ -93,7 +100,7 @@ class ExitWatch:
 
     @guarded(None)
     def on_survived(self, service: str) -> None:
-        """Note that a service runs in spite of its events."""
+        """Record that a service still runs in spite of its events."""
         if service in self._changed and any(line[0].lives() for line in self._lines.get(service, ())):
             self._restless[service] += 1
         self._changed.discard(service)

@@ -1,7 +1,9 @@
-"""The control groups of services: `services/NAME` below the group in which quorate itself runs.
+"""The control groups of services: `services/NAME` below the cgroup in which quorate itself runs.
 
-They only tell which processes belong together. No controller is switched on below quorate's group, for then systemd could not start
-quorate again while a service lives. systemd leaves the groups alone as long as a process is in one, and removes the empty ones.
+They only record which processes belong together. No controller is enabled below quorate's group, because systemd could
+then not restart quorate while a service is running. systemd leaves a group alone while it has a process, and removes
+empty ones.
+
 Source: Control Group v2 of the kernel's documentation; systemd's "Control Group APIs and Delegation".
 """
 
@@ -15,17 +17,17 @@ from quorate.base import directories, kernel
 
 RUN_DIRECTORY = Path("/run/quorate")  # unless the settings name another
 FOLDER = "services"
-PROCESSES_MAX = 2000  # of one group, that are looked at
+PROCESSES_MAX = 2000  # processes read per group
 _BYTES_MAX = 16 * PROCESSES_MAX
 _NAME_BYTES_MAX = 255
 
 
 class NoGroups(Exception):
-    """Why there are none on this machine: the end of a sentence."""
+    """Control groups cannot be used on this machine. The message is the reason, worded as the end of a sentence."""
 
 
 def own_group(process: str = "self") -> Path:
-    """The control group of a process. Raises NoGroups."""
+    """Return the control group of a process. Raises NoGroups."""
     try:
         lines = kernel.read_lines(f"/proc/{process}/cgroup")
     except OSError as error:
@@ -37,7 +39,7 @@ def own_group(process: str = "self") -> Path:
 
 
 def place_of(path: str) -> Path:
-    """Where a group is that the kernel or systemd names. Raises NoGroups."""
+    """Return the directory of a group, given its path as the kernel or systemd reports it. Raises NoGroups."""
     try:
         mounts = kernel.read_lines("/proc/self/mountinfo")
     except OSError as error:
@@ -52,29 +54,34 @@ def place_of(path: str) -> Path:
 
 
 def leave() -> None:
-    """Leave the service's control group. For a process that the agent of one service has started, and that serves others, too: a stop of
-    the first must not end it."""
+    """Move this process out of its service's control group.
+
+    This is for a process that one service's agent has started but that serves other services too, so that stopping the
+    first does not kill it.
+    """
     try:
         own = own_group()
         if own.parent.name.partition("-")[0] == FOLDER:
             (own.parent.parent / "cgroup.procs").write_text("0")
     except (NoGroups, OSError):
-        pass  # then it stays, and a stop names it
+        pass  # the process stays in the group, and a stop reports it
 
 
 class Groups:
-    """The control groups of this node's services. `run_directory`: several nodes may run in one group, as in tests; each has another such
-    directory."""
+    """The control groups of this node's services.
+
+    Several nodes may run in one cgroup, as in tests. Their different `run_directory` keeps their groups apart.
+    """
 
     def __init__(self, run_directory: Path) -> None:
         self._folder = (
             FOLDER if run_directory == RUN_DIRECTORY else f"{FOLDER}-{zlib.crc32(os.fsencode(run_directory)):08x}"
         )
         self._base: Path | None = None
-        self.why_not = ""  # the end of a sentence
+        self.why_not = ""  # why groups cannot be used, worded as the end of a sentence
 
     def prepare(self) -> None:
-        """Looks whether groups can be made here."""
+        """Check whether groups can be created here, and set `why_not` if they cannot."""
         try:
             base = own_group() / self._folder
             directories.make(base, 0o755)
@@ -88,13 +95,16 @@ class Groups:
             self._base, self.why_not = base, ""
 
     def of(self, service: str) -> Path | None:
-        """The path of a service's group, if it can have one."""
+        """Return the path of a service's group, or None if it cannot have one."""
         if self._base is None or "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX:
             return None
         return self._base / service
 
     def make(self, service: str) -> Path | None:
-        """Make a service's group. systemd removes empty groups, so it is made for each start. None: there can be none."""
+        """Create a service's group and return its path, or None if that is not possible.
+
+        systemd removes empty groups, so this is done for every start.
+        """
         place = self.of(service)
         if place is None:
             return None
@@ -104,10 +114,10 @@ class Groups:
             return None
         return (
             place if (place / "cgroup.procs").exists() else None
-        )  # a service can have the name of one of the kernel's own files
+        )  # a service may have the same name as one of the kernel's control files
 
     def processes(self, service: str) -> tuple[int, ...]:
-        """The first of them, if there are very many."""
+        """Return the PIDs in a service's group, at most PROCESSES_MAX."""
         place = self.of(service)
         if place is None:
             return ()
@@ -119,20 +129,20 @@ class Groups:
         return tuple(int(number) for number in text.rpartition(b"\n")[0].split()[:PROCESSES_MAX])
 
     def remove(self, service: str) -> None:
-        """Remove a service's group if nothing is in it."""
+        """Remove a service's group if it is empty."""
         place = self.of(service)
         if place is not None:
             _remove(place)
 
     def close(self) -> None:
-        """Leaves only groups in which something lives."""
+        """Remove all empty groups."""
         if self._base is not None:
             for place in self._services():
                 _remove(place)
             _remove(self._base)
 
     def names(self) -> tuple[str, ...]:
-        """The names of the services that have a group."""
+        """Return the names of the services that have a group."""
         return tuple(place.name for place in self._services() if kernel.is_text(place.name))
 
     def _services(self) -> list[Path]:
@@ -146,4 +156,4 @@ def _remove(place: Path) -> None:
     try:
         place.rmdir()
     except OSError:
-        pass  # it is in use, or gone
+        pass  # it is in use or already removed

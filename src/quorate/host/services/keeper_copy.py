@@ -1,4 +1,8 @@
-"""The copy of `keeper_program` in the run directory, which an upgrade of the package does not replace under this manager."""
+"""Installs a copy of `keeper_program` in the run directory, so that a package upgrade cannot replace it under the
+running manager.
+
+The keeper is the wrapper process that runs an agent action and records which processes the action leaves running.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,8 @@ from .records import Records
 
 _SOURCE = Path(
     keeper_program.__file__
-).read_bytes()  # early: an upgrade may replace or remove the file before the next manager begins
+    # read at import, because an upgrade may replace or remove the file before the next manager starts
+).read_bytes()
 
 
 class KeeperCopy:
@@ -27,20 +32,22 @@ class KeeperCopy:
         self._records = records
 
     def install(self) -> None:
-        """Write the copy, and make the directory for its records. Raises OSError; agents then run without a keeper."""
+        """Write the copy, and create the directory for its records. Raises OSError; agents then run without a keeper."""
         try:
             directories.own(self._records.directory, 0o700)
             run_reserve.write(self.path, _SOURCE, 0o600)
         except OSError:
             with contextlib.suppress(OSError):
-                self.path.unlink()  # a former one may be of another release
+                self.path.unlink()  # an older copy may be from another release
             raise
 
     def command(self, service: str, group: str, argv: Sequence[str]) -> list[str]:
-        """Return the command line that runs an agent with a keeper, or the agent's own if there can be none."""
+        """Return the command line that runs an agent under the keeper, or the plain `argv` if the keeper cannot be
+        used.
+        """
         file = self._records.file(service)
         command = python.file(str(self.path), group, str(file or ""), *argv)
         can_run = (
             file is not None and self.path.exists() and os.access(command[0], os.X_OK)
-        )  # an upgrade of Python may be under way
+        )  # an upgrade of Python may be in progress
         return command if can_run else list(argv)

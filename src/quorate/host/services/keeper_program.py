@@ -1,17 +1,21 @@
-"""The keeper: runs one action of a resource agent that may bring a service to life, and tells which processes it leaves.
+"""The keeper: a wrapper process that runs one resource agent action that may start processes, and records which
+processes remain.
 
-`python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. It enters the service's control group (GROUP; "" where there is none). All whose
-parents end while the agent runs become its children (`man 2 PR_SET_CHILD_SUBREAPER`): when the agent has ended, these are the service.
-Some agents start theirs with `su`, which puts it into a login session. systemd ends sessions at a shutdown before the cluster can stop
-anything, so what is in a session is brought into the service's group.
+Usage: `python -IBS keeper_program.py GROUP RECORD AGENT ACTION`. The keeper enters the service's control group GROUP
+("" if there is none). Every process that is orphaned while the agent runs becomes the keeper's child (`man 2
+PR_SET_CHILD_SUBREAPER`). When the agent has exited, these children are the service's main processes.
 
-An empty session closes, and logind then removes the user's shared memory, semaphores, /run/user/UID and user manager (logind.conf(5)).
-So the keeper leaves a holder in the session: this program again, with `--hold-session`, which sleeps as long as the service runs.
+Some agents start their service with `su`, which puts it into a login session. At shutdown, systemd stops sessions
+before the cluster can stop anything, so the keeper moves such processes into the service's group. An empty session
+closes, and logind then removes the user's shared memory, semaphores, /run/user/UID and user manager (logind.conf(5)).
+The keeper therefore leaves a holder in the session: this program with `--hold-session`, which sleeps as long as the
+service runs.
 
-It ends as the agent did. RECORD then says what is left, or why the agent could not be executed. Killed with its process group, it leaves
-no record, and what the agent had started lives on in the group.
+The keeper exits the same way as the agent. The file RECORD then lists the remaining processes, or says why the agent
+could not be executed. If the keeper is killed with its process group, it leaves no record, and whatever the agent has
+started keeps running in the control group.
 
-It runs apart from the rest of the program, so it uses the standard library alone.
+It runs separately from the rest of quorate, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -31,13 +35,13 @@ HOLD = "--hold-session"
 SESSION_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # systemd sends both to a session that it stops
 STOPPING_POLL_MS = 200
 HOLDER_START_MS = 10_000  # far longer than Python needs to start on a busy machine
-PROCESSES_MAX = 2000  # of a service, that are looked at
-ROUNDS_MAX = 10  # of looking for those that were forked while the others were brought home
+PROCESSES_MAX = 2000  # processes examined per service
+ROUNDS_MAX = 10  # rounds of searching for processes that were forked while others were being moved
 IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
 def begin(command: list[str]) -> int:
-    """The agent, as the manager itself would start it. Raises OSError."""
+    """Start the agent as the manager itself would, and return its PID. Raises OSError."""
     try:
         return os.posix_spawn(command[0], command, os.environ, setsigdef=IGNORED_BY_PYTHON)
     except OSError as error:
@@ -49,8 +53,10 @@ def begin(command: list[str]) -> int:
 
 
 def wait(agent: int) -> int:
-    """Wait for the agent, and return its exit code, or minus the signal. Others that end meanwhile are reaped: a zombie would look alive to
-    who asks for its number."""
+    """Wait for the agent, and return its exit code, or the negated signal number.
+
+    Other children that exit meanwhile are reaped, because a zombie looks alive to anything that checks its PID.
+    """
     code = None
     while True:
         try:
@@ -70,7 +76,7 @@ def children(pid: int) -> list[int]:
             with open(f"/proc/{pid}/task/{thread}/children", errors="replace") as file:
                 found += map(int, file.read().split())
     except OSError:
-        pass  # it has ended, or this kernel does not tell: then the manager looks into the group
+        pass  # the process has exited, or this kernel lacks the file; the manager then reads the control group
     return found
 
 
@@ -92,13 +98,15 @@ def group_of(process: int | str) -> str:
 
 
 def is_session(group: str) -> bool:
-    """Whether a control group is a login session. What is in another unit of systemd has its own manager, and stays there."""
+    """Return whether a control group is a login session. A process in any other systemd unit has its own manager and
+    stays there.
+    """
     unit = group.rpartition("/")[2]
     return unit.startswith("session-") and unit.endswith(SESSION)
 
 
 def move(pid: int, group: str) -> bool:
-    """Move a process into a control group; 0 is this process. Return whether that has worked."""
+    """Move a process into a control group, and return whether that worked. PID 0 means this process."""
     try:
         with open(f"{group}/cgroup.procs", "w") as file:
             file.write(str(pid))
@@ -108,9 +116,11 @@ def move(pid: int, group: str) -> bool:
 
 
 def bring_home(first: list[int], group: str) -> None:
-    """Move the service's processes from login sessions into its group, in which this process is.
+    """Move the service's processes from login sessions into `group`, the control group that this process is in.
 
-    They stay in a session that can get no holder: an early stop at a shutdown does less harm than the loss of their shared memory."""
+    They stay in a session if no holder can be started there: an early stop at shutdown does less harm than losing their
+    shared memory.
+    """
     own = group_of("self")
     is_held: dict[str, bool] = {}
     for _ in range(ROUNDS_MAX):
@@ -125,7 +135,7 @@ def bring_home(first: list[int], group: str) -> None:
 
 
 def start_holder(session: str, group: str) -> bool:
-    """Start a holder in a session, in place of earlier ones for the same user and service. Return whether it runs there."""
+    """Start a holder in a session, replacing earlier ones for the same user and service. Return whether it runs there."""
     events = f"{group}/cgroup.events"
     earlier = find_holders(os.path.dirname(session), events)
     try:
@@ -145,14 +155,15 @@ def start_holder(session: str, group: str) -> bool:
 
 
 def spawn_holder(events: str) -> tuple[int, int]:
-    """Return the PID of a new holder, and a pipe to which it writes when it is ready. Raises OSError.
+    """Start a holder. Return its PID and a pipe to which it writes when it is ready. Raises OSError.
 
-    It gets the service's group as an open file, and none of the agent's variables: agents search command lines for the names of their
-    services, and the variables may contain passwords."""
+    It gets the service's group as an open file instead of an argument, because agents search command lines for the
+    names of their services. It gets none of the agent's variables, which may contain passwords.
+    """
     command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD]
     environment = {
         name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"
-    }  # some Pythons need it
+    }  # some Python builds need it
     ready, output = os.pipe()
     files = [
         (os.POSIX_SPAWN_OPEN, 0, events, os.O_RDONLY, 0),
@@ -179,7 +190,7 @@ def find_holders(user_slice: str, events: str) -> list[int]:
             with open(f"{user_slice}/{session}/cgroup.procs", errors="replace") as file:
                 pids += map(int, file.read().split())
     except OSError:
-        pass  # a session has just closed; a holder too many does no harm
+        pass  # a session has just closed; an extra holder does no harm
     return [pid for pid in pids[:PROCESSES_MAX] if standard_input(pid) == events]
 
 
@@ -193,12 +204,15 @@ def standard_input(process: int | str) -> str:
 def hold_session() -> None:
     """Stay in a login session until the service's group is empty. Standard input is the group's `cgroup.events`.
 
-    When systemd stops the session, the holder stays as long as quorate runs, too. So at a shutdown systemd takes away the user's runtime
-    directory and manager only after the cluster has stopped the service, and a service that is left running delays nothing."""
+    When systemd stops the session, the holder stays only as long as quorate also runs. At shutdown, systemd therefore
+    removes the user's runtime directory and manager only after the cluster has stopped the service, and a service that
+    is left running delays nothing.
+    """
     os.chdir("/")
     try:
         with open("/proc/self/oom_score_adj", "w") as file:
-            file.write("-1000")  # to kill it would free next to nothing, and cost the service its shared memory
+            # killing it would free almost no memory, and would cost the service its shared memory
+            file.write("-1000")
     except OSError:
         pass  # a container does not allow it
     quorate_group = standard_input("self").rsplit("/", 3)[0]  # above services/NAME/cgroup.events
@@ -229,7 +243,7 @@ def has_processes(group: str) -> bool:
 
 
 def told(pid: int) -> list[object]:
-    """What is reported of a process: its number, when it began (clock ticks after boot), and its program; nothing of one that has ended."""
+    """Return a process's PID, start time (clock ticks since boot) and program, or an empty list if it has exited."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
             fields = file.read().rpartition(b")")[2].split()
@@ -239,14 +253,15 @@ def told(pid: int) -> list[object]:
 
 
 def record(path: str, text: dict[str, object]) -> None:
-    """Write the keeper's record, whole or not at all: the manager may look at any time."""
+    """Write the keeper's record atomically, because the manager may read it at any time."""
     directory, name = os.path.split(path)
-    beside = f"{directory}/.new-{name}"  # as `atomic_file` calls what is not finished
+    beside = f"{directory}/.new-{name}"  # the name that `atomic_file` uses for unfinished files
     try:
         with open(os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "w") as file:
             json.dump(text, file)
         os.replace(beside, path)
-    except OSError:  # the manager then looks into the group; a message here would pass for the agent's
+    # the manager then reads the control group; a message here would be mistaken for the agent's
+    except OSError:
         try:
             os.unlink(beside)
         except OSError:
@@ -254,7 +269,7 @@ def record(path: str, text: dict[str, object]) -> None:
 
 
 def end_as(code: int) -> None:
-    """End this process as the agent has ended: with its code, or by its signal, but without another core file."""
+    """Exit as the agent did: with its exit code, or by its signal but without a second core dump."""
     if code >= 0:
         os._exit(code)
     ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
@@ -268,7 +283,7 @@ def main() -> None:
         hold_session()
         return
     group, place, *command = sys.argv[1:]
-    is_inside = bool(group) and move(0, group)  # an agent runs outside as well as inside
+    is_inside = bool(group) and move(0, group)  # the agent also works outside the group
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
         agent = begin(command)

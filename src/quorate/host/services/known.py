@@ -1,6 +1,7 @@
-"""What this node knows about the processes of its services: which are the main processes, and which were seen below them.
+"""What this node knows about its services' processes: which are the main processes, and which were seen below them.
 
-`core/leftovers.py` judges by these facts what belongs to a service.
+A main process is one that an agent's action left running and whose parent is not part of the service.
+`core/leftovers.py` uses these facts to decide what belongs to a service.
 """
 
 from __future__ import annotations
@@ -28,21 +29,26 @@ from .survey import (
 
 
 class KnownProcesses:
-    """The known processes of each service that has been started on this node. `left_file` stores what stops have left running."""
+    """The known processes of each service that was started on this node. `left_file` stores the processes that stops
+    have left running.
+    """
 
     def __init__(self, loop: Loop, groups: Groups, records: Records, left_file: Path) -> None:
         self._groups, self._records = groups, records
         self._mains: dict[str, tuple[Process, ...]] = {}
-        self._sessions: dict[str, dict[int, int]] = {}  # of the main processes, by PID
+        self._sessions: dict[str, dict[int, int]] = {}  # session IDs of the main processes, by PID
         self._definitions: dict[str, int] = {}
-        self._roots: dict[str, dict[Process, Process]] = {}  # for each process at the last survey, its highest ancestor
+        # the highest ancestor of each process, as of the last survey
+        self._roots: dict[str, dict[Process, Process]] = {}
         self._died_before_stop: dict[str, set[str]] = {}  # the programs of main processes
-        self._pid_files: dict[str, dict[str, Process]] = {}  # the main process that each file has named, by its path
-        self._adopted: dict[str, set[str]] = {}  # the control groups of main processes that were started by hand
+        # the main process that each pid file has named, by path
+        self._pid_files: dict[str, dict[str, Process]] = {}
+        # the control groups of main processes that were started manually
+        self._adopted: dict[str, set[str]] = {}
         self.left = LeftRunning(loop, left_file, groups, self._mains.__contains__)
 
     def load(self) -> None:
-        """Take over the main processes that an earlier manager knew."""
+        """Load the main processes that an earlier manager recorded."""
         for service, record in self._records.load().items():
             self._mains[service], self._sessions[service], self._definitions[service] = (
                 record.first,
@@ -50,13 +56,13 @@ class KnownProcesses:
                 record.definition,
             )
             if record.format < FORMAT:
-                self.set_mains(service, record.first)  # adds the sessions while they can be read
+                self.set_mains(service, record.first)  # adds the session IDs while they can still be read
 
     def services(self) -> Collection[str]:
         return self._mains.keys()
 
     def mains(self, service: str) -> tuple[Process, ...]:
-        """Return the main processes of a service, also those that have exited."""
+        """Return the main processes of a service, including those that have exited."""
         return self._mains.get(service, ())
 
     def living_mains(self, service: str) -> tuple[Process, ...]:
@@ -67,17 +73,19 @@ class KnownProcesses:
         return self._died_before_stop.get(service, ())
 
     def may_be_of(self, service: str, definition: int) -> bool:
-        """Return whether a service was started here by the definition with this checksum, or by an unknown one."""
+        """Return whether a service was started here with the definition that has this checksum, or with an unknown one."""
         return self._definitions.get(service) in (0, definition)
 
     def on_action(self, service: str, definition: int) -> None:
-        """Note that an action begins which may start processes. Its keeper writes a new record."""
+        """Record the start of an action that may create processes. The action's wrapper process (the keeper) writes a
+        new record.
+        """
         self._mains.setdefault(service, ())
         self._definitions[service] = definition
         self._records.remove(service)
 
     def on_stop(self, service: str) -> None:
-        """Note which process is below which, because that is lost when the agent kills a parent."""
+        """Record the process tree before a stop, because it is lost when the agent kills a parent."""
         living = self.survey(service)
         # There are no main processes if the manager was restarted during the start, or if the record could not be written.
         self.set_mains(service, self.mains(service) or tuple(dict.fromkeys(root_of(pid, living) for pid in living)))
@@ -99,16 +107,18 @@ class KnownProcesses:
         self._roots[service] = _roots_of(self.survey(service))
 
     def note_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
-        """Note which pid files name the main processes that live."""
+        """Record which pid files name the living main processes."""
         if living := {main.pid: main for main in self.living_mains(service)}:
             found = {path: living[pid] for path, pid in find_pid_files(is_mount).items() if pid in living}
             self._pid_files.setdefault(service, {}).update(found)
 
     def replace_exited(self, service: str) -> None:
-        """Account for the main processes that have exited although the service runs.
+        """Update the main processes that have exited although the service still runs.
 
-        If the pid file of one names a new process of the same program, somebody has restarted it, and the new one takes its place. One
-        that never had a pid file, beside a living one that had, was a side job. Either would pass for the exit of the service itself."""
+        If the pid file of one names a new process of the same program, it was restarted externally, and the new process
+        replaces it. One that never had a pid file, beside a living one that had, was a side job and is dropped.
+        Otherwise either case would look like the exit of the service itself.
+        """
         files, former = self._pid_files.get(service, {}), self.mains(service)
         mains = {main.key: main for main in former}
         for path, main in files.items():
@@ -188,7 +198,7 @@ class KnownProcesses:
 
 
 def _find_successor(pid_file: str, exited: Process) -> Process | None:
-    """Return the process that a pid file names now, if it is a younger one of the same program."""
+    """Return the process that a pid file names now, if it is a younger process of the same program."""
     found = look(pid) if (pid := read_pid(pid_file)) > 1 else None
     return found[0] if found is not None and found[0].name == exited.name and found[0].began >= exited.began else None
 

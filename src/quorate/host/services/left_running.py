@@ -1,6 +1,6 @@
-"""Keeps track of the processes that stops have left running on purpose, until they exit.
+"""Tracks the processes that stops have left running on purpose, until they exit.
 
-They are stored in the run directory for the next manager of this boot. If that fails, it is tried again at each poll.
+They are stored in the run directory for the next manager of this boot. A failed write is retried at each poll.
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ _STORED = msgspec.json.Decoder(dict[str, tuple[Process, ...]])
 
 
 class LeftRunning:
-    """The processes that were left running on this node, by service. `is_started` says whether a service has been started here again."""
+    """The processes that were left running on this node, by service. `is_started` returns whether a service has been
+    started here again.
+    """
 
     def __init__(self, loop: Loop, file: Path, groups: Groups, is_started: Callable[[str], bool]) -> None:
         self.roots: dict[str, tuple[Process, ...]] = {}  # those whose parent is not among them
@@ -47,11 +49,11 @@ class LeftRunning:
         return self._processes.get(service, ())
 
     def attribute(self) -> str | None:
-        """Return the value of the attribute that reports them to the cluster."""
+        """Return the value of the node attribute that reports these processes to the cluster."""
         return format_attribute({service: format_processes(roots) for service, roots in self.roots.items()})
 
     def record(self, service: str, processes: Iterable[Process]) -> None:
-        """Replace what is left running of a service."""
+        """Replace the set of processes that are left running for a service."""
         if (left := tuple(processes)) or service in self._processes:
             self._processes[service] = left
             self._refresh()

@@ -1,7 +1,9 @@
-"""Follows the services of this node through their actions: what a start, a monitor, a probe and a stop mean for their processes.
+"""Follows this node's services through their actions: what a start, a monitor, a probe and a stop mean for their
+processes.
 
-The keeper reports the main processes after a start (`keeper_program`), `known` holds them, `exits` watches them, and `clearing` kills what
-a stop leaves. Nothing here fails: a service whose processes are not known is run as well.
+A wrapper process around the agent, the keeper (`keeper_program`), reports the main processes after a start. `known`
+holds them, `exits` watches them, and `clearing` kills what a stop leaves. Nothing here can fail an action: a service
+whose processes are unknown is still run.
 """
 
 from __future__ import annotations
@@ -30,12 +32,15 @@ from .usage import ServicePlace
 
 BRINGING = frozenset(
     {"start", "promote", "demote", "reload", "reload-agent", "migrate_from"}
-)  # may begin or replace processes
-SETTLED_S = 3.0  # after a start: some agents end before their daemon has forked
+)  # actions that may start or replace processes
+SETTLED_S = 3.0  # settling time after a start: some agents exit before their daemon has forked
 
 
 class Services:
-    """The services that run on this node. `report` is called when one may have stopped. `guard` is that of the events."""
+    """The services that run on this node.
+
+    `report` is called when a service may have stopped. `guard` belongs to the optional part that watches kernel events.
+    """
 
     def __init__(self, loop: Loop, run_directory: Path, report: Callable[[ServiceNews], None], guard: Guard) -> None:
         self._loop = loop
@@ -46,10 +51,11 @@ class Services:
         self.left = self._known.left
         self._exits = ExitWatch(loop, report, guard)
         self._kernel = self._exits.kernel
-        self._settling: set[str] = set()  # started a moment ago
-        self._unconfirmed: set[str] = set()  # services of which a main process exited while they settled
-        self._interrupted: dict[str, list[Process]] = {}  # what an action had started when it was killed
-        self.mounts: dict[str, tuple[str, ...]] = {}  # of services that run here
+        self._settling: set[str] = set()  # services that were started less than SETTLED_S ago
+        self._unconfirmed: set[str] = set()  # services that lost a main process while settling
+        # processes that an action had started when it was killed
+        self._interrupted: dict[str, list[Process]] = {}
+        self.mounts: dict[str, tuple[str, ...]] = {}  # mount points of the services that run here
         self._units: dict[str, str] = {}  # control groups of services that systemd runs
 
     def prepare(self) -> None:
@@ -71,23 +77,30 @@ class Services:
         self.groups.close()
 
     def begun(self, service: str, definition: ServiceDefinition) -> str:
-        """Prepare for an action of BRINGING. Return the control group that its agent enters, "" where there can be none."""
+        """Prepare for one of SPAWNING_ACTIONS. Return the control group that its agent enters, or "" if there is none."""
         self._known.on_action(service, definition.checksum)
         return str(self.groups.make(service) or "")
 
     def on_killing(self, service: str, keeper: int) -> None:
-        """Note the descendants of a keeper that is about to be killed. It cannot record them any more, and those that `su` has put into a
-        login session are not in the service's group."""
+        """Record the descendants of a keeper that is about to be killed.
+
+        It can no longer record them itself, and those that `su` has put into a login session are not in the service's
+        group.
+        """
         started = (found[0] for pid in keeper_program.descendants(children(keeper)) if (found := look(pid)) is not None)
         self._interrupted.setdefault(service, []).extend(started)
 
     def acted(self, service: str, operation: str, killed: int = 0) -> int:
-        """An action of BRINGING is over. `killed`: its process group, if that was killed. Returns the number of the error for which the
-        agent could not be executed, or 0."""
+        """Record the main processes after one of SPAWNING_ACTIONS. `killed` is the action's process group, if that was
+        killed.
+
+        Return the errno with which executing the agent failed, or 0.
+        """
         record = self._records.read(service) or KeeperRecord()
         is_start, started = operation == "start", self._interrupted.pop(service, ())
         new = record.first or topmost(survey(self.groups, service, started, with_group=is_start), killed)
-        alive = self._known.living_mains(service)  # at a start: of one that no stop has followed
+        # at a start, these remain from an earlier start that was never stopped
+        alive = self._known.living_mains(service)
         self._known.set_mains(
             service, tuple(dict.fromkeys((*alive, *new))) if new or is_start else self._known.mains(service)
         )
@@ -99,7 +112,9 @@ class Services:
         return record.error
 
     def answered(self, service: str, took_s: float = 0.0) -> None:
-        """A monitor that took `took_s` says that the service runs, maybe by another process than before."""
+        """Handle a monitor that took `took_s` and found the service running, possibly with different processes than
+        before.
+        """
         if self._exits.has_exit_within(service, took_s):
             return  # the monitor may have checked before that exit
         self._exits.clear_exits(service)
@@ -112,21 +127,24 @@ class Services:
             if service not in self._unconfirmed and {process.key for process in found} == {
                 process.key for process in alive
             }:
-                found = former  # a main process may have been replaced from outside, so the others may be only helpers
+                # a main process may have been replaced externally, so the others may be mere helpers
+                found = former
             self._unconfirmed.discard(service)
             if found != former:
                 self._known.set_mains(service, found)
             self._watch(service)
 
     def stops(self, service: str) -> None:
-        """Stop watching a service whose agent is told to stop it: what exits now is no news."""
+        """Stop watching a service whose stop action begins, because exits are expected from now on."""
         self._kernel.forget(service)
         self._known.on_stop(service)
 
     def stopped(
         self, service: str, definition: ServiceDefinition, limit_s: float, then: Callable[[Remains], None]
     ) -> None:
-        """Kill what is left of a service whose agent says that it is stopped. Call `then` when that is gone, or after `limit_s`."""
+        """Kill what is left of a service after a successful stop action. Call `on_done` when it is gone, or after
+        `limit_s`.
+        """
 
         def on_cleared(remains: Remains) -> None:
             if not remains.surviving:
@@ -145,9 +163,12 @@ class Services:
         ).poll()
 
     def probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
-        """Return the processes that contradict a probe which found the service stopped. Nothing is killed: it may be unmanaged.
+        """Return the processes that contradict a probe that found the service stopped. Nothing is killed, because it
+        may be unmanaged.
 
-        If there are none, no stop will follow, so all that lives counts as left running. So does what was started by another definition."""
+        If there are none, no stop will follow, so all living processes count as left running. So do those started with
+        another definition.
+        """
         living = self._known.survey(service)
         if living and self._known.may_be_of(service, definition.checksum):
             if own := service_pids(self._describe(service, definition, living), definition.programs):
@@ -158,14 +179,16 @@ class Services:
         return ()
 
     def runs_in(self, service: str, group: str) -> None:
-        """Note the control group of a service that systemd runs. `group`: of its unit, as systemd names it; "": it runs no more."""
+        """Record the control group of a service that systemd runs. `group` is the unit's group as systemd names it, or
+        "" once it has stopped.
+        """
         self._units.pop(service, None)
         if group:
             with contextlib.suppress(NoGroups):
                 self._units[service] = str(place_of(group))
 
     def first(self, service: str) -> tuple[int, ...]:
-        """Return the PIDs of a service's main processes that live."""
+        """Return the PIDs of a service's living main processes."""
         return tuple(process.pid for process in self._known.living_mains(service))
 
     def watches(self, service: str) -> bool:
@@ -173,7 +196,9 @@ class Services:
         return self._kernel.watches(service)
 
     def hears(self, service: str, values: Iterable[str]) -> bool:
-        """Return whether the kernel reports its failure: by its processes, or by an address or a mount among its parameters' values."""
+        """Return whether the kernel would report the service's failure: through its processes, or through an address or
+        mount among the parameter `values`.
+        """
         given = tuple(values)
         if mounts := tuple(value for value in given if value.startswith("/") and self._kernel.has(value)):
             self.mounts[service] = mounts
@@ -193,7 +218,7 @@ class Services:
         return service in self._units
 
     def places(self) -> dict[str, ServicePlace]:
-        """Return where the services run of which this node knows processes or a group."""
+        """Return where each service runs, for the services whose processes or control group this node knows."""
         places = {
             name: ServicePlace(
                 group=str(self.groups.of(name) or ""), first=tuple(main.pid for main in self._known.mains(name))
@@ -203,7 +228,7 @@ class Services:
         return places | {name: ServicePlace(group=group) for name, group in self._units.items()}
 
     def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
-        """Add the processes that were forked since the service's start, if it is still the same start."""
+        """Add the processes that were forked since the service's start, unless it was restarted in the meantime."""
         self._settling.discard(service)
         if service not in self._known.services() or self._known.mains(service) != mains:
             return

@@ -1,6 +1,7 @@
-"""The processes of services as /proc tells of them.
+"""Reads the processes of services from /proc.
 
-No read waits for a disk: not `cmdline` and `environ`, which wait for the process's memory, and no `stat` of a file that it has open.
+No read can block on a disk. `cmdline` and `environ`, which wait for the process's memory, are not read, and no open
+file of the process is passed to `stat`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from pathlib import Path, PurePath
 
 import msgspec
 
-_DELETED = " (deleted)"  # behind the path of a program that an upgrade has replaced
+_DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
 _ENDED = (b"Z", b"X")
 _LINE_MAX = 8
 _THREADS_MAX = 100
@@ -24,16 +25,15 @@ ProcessKey = tuple[int, int]
 
 
 class Process(msgspec.Struct, frozen=True, array_like=True):
-    """One process. `began`: clock ticks after boot. With the number it names one process, as the number alone does not. `program`: its
-    file, "" where the kernel does not say."""
+    """One process, identified by its PID together with its start time, because PIDs are reused."""
 
     pid: int
-    began: int
-    program: str = ""
+    began: int  # the start time in clock ticks since boot
+    program: str = ""  # the path of its executable; "" if the kernel does not reveal it
 
     @property
     def key(self) -> ProcessKey:
-        """What stays the same when the process executes another program."""
+        """The identity of the process, which stays the same when it executes another program."""
         return self.pid, self.began
 
     @property
@@ -42,12 +42,12 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
         return PurePath(self.program).name
 
     def lives(self) -> bool:
-        """A zombie does not."""
+        """Return whether the process still runs. A zombie does not."""
         stat = read_stat(self.pid)
         return stat is not None and stat.began == self.began and not stat.has_exited
 
     def send(self, number: signal.Signals) -> None:
-        """Send a signal, but never to a stranger who has got the same number."""
+        """Send a signal, but never to another process that has reused the PID."""
         with contextlib.suppress(OSError):
             descriptor = os.pidfd_open(self.pid)
             try:
@@ -58,7 +58,7 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
 
 
 def look(pid: int) -> tuple[Process, int] | None:
-    """The process and its parent; None when it has ended."""
+    """Return the process and its parent's PID, or None if it has exited."""
     stat = read_stat(pid)
     if stat is None or stat.has_exited:
         return None
@@ -66,7 +66,9 @@ def look(pid: int) -> tuple[Process, int] | None:
 
 
 def program_of(pid: int) -> str:
-    """The path of a process's program. It is readable for all who are told of it, also if the name of the file is in no encoding."""
+    """Return the path of a process's program. Bytes that are not valid UTF-8 are escaped, so that the path can be sent
+    anywhere.
+    """
     try:
         return os.readlink(os.fsencode(f"/proc/{pid}/exe")).decode(errors="backslashreplace").removesuffix(_DELETED)
     except OSError:
@@ -74,7 +76,10 @@ def program_of(pid: int) -> str:
 
 
 def topmost(pids: Iterable[int], dying: int = 0) -> tuple[Process, ...]:
-    """The processes that live and whose parent is none of them. `dying`: a process group that was killed, and may need a moment."""
+    """Return the living processes among `pids` whose parent is not among them.
+
+    `dying` is a process group that was just killed and may take a moment to exit. Its members are ignored.
+    """
     found = {pid: each for pid in pids if (each := look(pid)) is not None and not (dying and _is_in_group(pid, dying))}
     return tuple(process for process, parent in found.values() if parent not in found)
 
@@ -87,7 +92,11 @@ def _is_in_group(pid: int, group: int) -> bool:
 
 
 def line_below(first: Process) -> tuple[Process, ...]:
-    """The process, its child if it has only one, and so on. Of several children none says by its end that the service has ended."""
+    """Return the process, its child if it has exactly one, and so on.
+
+    The chain ends at a process with several children, because the exit of one of those does not mean that the service
+    has stopped.
+    """
     line = [first]
     while len(line) < _LINE_MAX and len(below := children(line[-1].pid)) == 1 and (found := look(below[0])) is not None:
         line.append(found[0])
@@ -95,14 +104,14 @@ def line_below(first: Process) -> tuple[Process, ...]:
 
 
 def children(pid: int) -> list[int]:
-    """The first of them, if there are very many."""
+    """Return the PIDs of a process's children, at most `_CHILDREN_MAX`."""
     found: list[int] = []
     with contextlib.suppress(OSError):
         for thread in os.listdir(f"/proc/{pid}/task")[:_THREADS_MAX]:
             with open(f"/proc/{pid}/task/{thread}/children", "rb") as file:
                 found += map(
                     int, file.read(8 * _CHILDREN_MAX).rpartition(b" ")[0].split()
-                )  # each has a blank behind it
+                )  # each PID is followed by a space
             if len(found) >= _CHILDREN_MAX:
                 break
     return found[:_CHILDREN_MAX]
@@ -115,7 +124,7 @@ class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
     parent: int
     session: int
     began: int
-    has_exited: bool  # with all its threads
+    has_exited: bool  # including all its threads
     wait_status: int
     ignores_sigterm: bool
 
@@ -149,5 +158,5 @@ def read_user(pid: int) -> int | None:
 
 
 def ticks_ago(seconds: float) -> int:
-    """Return the time so many seconds ago in the unit of `Process.began`."""
+    """Return the time `seconds` ago, in the unit of `Process.began`."""
     return int((time.clock_gettime(time.CLOCK_BOOTTIME) - seconds) * os.sysconf("SC_CLK_TCK"))

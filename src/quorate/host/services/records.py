@@ -1,7 +1,8 @@
 """Stores the main processes of each service in the run directory, so that the next manager of this boot knows them.
 
-The keeper writes a service's record at the end of an action, and the manager completes it. A record that cannot be written or read is no
-failure: the service's processes are then found by its control group.
+The keeper (the wrapper process around an agent action) writes a service's record at the end of the action, and the
+manager completes it. A record that cannot be written or read is not an error: the service's processes are then found
+through its control group.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ _NAME_BYTES_MAX = 250  # leaves room for the prefix of an unfinished file
 class KeeperRecord(msgspec.Struct, frozen=True):
     """The main processes of a service. The keeper writes `first` or `error`, and the manager adds the rest."""
 
-    first: tuple[Process, ...] = ()
-    error: int = 0  # the errno for which the agent could not be executed
-    sessions: dict[int, int] = {}  # of the main processes, by PID
+    first: tuple[Process, ...] = ()  # the main processes
+    error: int = 0  # the errno with which executing the agent failed
+    sessions: dict[int, int] = {}  # session IDs of the main processes, by PID
     definition: int = 0  # `ServiceDefinition.checksum`; 0 if it is not known
     format: int = 1  # Format 1 has only `first` and `error`. The keeper writes it, too.
 
@@ -42,11 +43,11 @@ class Records:
         self.directory = directory
 
     def file(self, service: str) -> Path | None:
-        """Return the path of a service's record, or None if its name cannot be that of a file."""
+        """Return the path of a service's record, or None if the service's name is not a valid file name."""
         return None if "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX else self.directory / service
 
     def load(self) -> dict[str, KeeperRecord]:
-        """Return the records that an earlier manager has left, by service. Remove the files that it has not finished."""
+        """Return the records that an earlier manager has left, by service. Remove its unfinished files."""
         records = {}
         for file in self.directory.glob("*"):
             if atomic_file.is_unfinished(file.name):

@@ -1,6 +1,7 @@
-"""Finds the living processes of a service, and the facts about them by which `core/leftovers.py` judges them.
+"""Finds the living processes of a service (a survey), and the facts by which `core/leftovers.py` classifies them.
 
-Nothing here waits for a disk: it reads /proc and the pid files in /run, and enters no file system that is mounted below /run.
+Nothing here blocks on a disk: it reads only /proc and the pid files in /run, and enters no file system that is mounted
+below /run.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ from .groups import PROCESSES_MAX, Groups
 from .processes import Process, ProcessStat, children, program_of, read_stat, read_user
 
 PID_DIRECTORY = "/run"
-MACHINE_WIDE = "quorate-fronts"  # the process name of the keeper of all volumes, which the first volume's agent starts
+# name of the one process that holds all volume exports; the first volume's agent starts it
+MACHINE_WIDE = "quorate-fronts"
 USER_SWITCHES = frozenset({"su", "runuser"})
 _SKIPPED = frozenset(
     {"udev", "systemd", "log", "containerd", "user"}
@@ -42,10 +44,11 @@ Survey = Mapping[int, LivingProcess]  # by PID
 def survey(
     groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True, adopted: Collection[str] = ()
 ) -> Survey:
-    """Return the processes in the service's control group, the known ones that live, and the descendants of both.
+    """Return the processes in the service's control group, the known ones that are alive, and the descendants of both.
 
-    A process that has moved to another unit, container or login is managed by somebody else, and is not included. `adopted` are
-    the control groups in which somebody has restarted the service by hand."""
+    A process that has moved to another unit, container or login session is managed elsewhere, and is not included.
+    `adopted` are the control groups in which the service was restarted manually.
+    """
     group = groups.of(service)
     inside = f"/{group.parent.name}/{group.name}/" if group is not None else None
     members = set(groups.processes(service))
@@ -83,7 +86,9 @@ def root_of(pid: int, living: Survey) -> Process:
 
 
 def pids_in_pid_files(is_mount: Callable[[str], bool], names: Collection[str] | None = None) -> frozenset[int]:
-    """Return the PIDs that the pid files in /run contain. With `names`, only files count that have one of them, with or without `.pid`."""
+    """Return the PIDs in the pid files in /run. With `names`, only files with one of those names, with or without
+    `.pid`, count.
+    """
     return frozenset(find_pid_files(is_mount, names).values())
 
 
@@ -117,7 +122,9 @@ def serves_fuse(pid: int) -> bool:
 
 
 def read_pid(path: str) -> int:
-    """Return the PID in a file, or 0. Anybody can write to /run/lock, so the file must belong to root or to the user of that process."""
+    """Return the PID in a file, or 0. Any user can write to /run/lock, so the file must belong to root or to the user
+    of that process.
+    """
     try:
         with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC), "rb", buffering=0) as file:
             pid, owner = int((file.read(32) or b"").split()[0]), os.fstat(file.fileno()).st_uid

@@ -1,7 +1,9 @@
-"""How much memory and processor time a service needs, from its control group and its processes.
+"""Measures a service's memory and CPU time, from its control group and its processes.
 
-Memory is what cannot be taken from it without swapping: its own pages, also those that are swapped out, shared memory once, and huge pages
-once. Cached files are nobody's. Only files that the kernel answers from memory are read, so nothing here waits for a disk or for a process.
+Memory means what cannot be reclaimed without swapping: the service's anonymous pages, including those that are swapped
+out, plus shared memory and huge pages, each counted once. The page cache is not counted. Only files that the kernel
+serves from memory are read, so nothing here blocks on a disk or a process.
+
 Source: proc(5); Control Group v2 of the kernel's documentation.
 """
 
@@ -20,7 +22,7 @@ from .groups import PROCESSES_MAX
 from .processes import children
 
 _BYTES_MAX = 16 * PROCESSES_MAX
-_GROUPS_MAX = 50  # below that of a service
+_GROUPS_MAX = 50  # subgroups examined per service
 _MIB = 1024 * 1024
 _TICKS = os.sysconf("SC_CLK_TCK")
 _OWN, _SHARED = (b"RssAnon", b"VmSwap"), (b"RssShmem", b"HugetlbPages")
@@ -28,22 +30,21 @@ _FIELD = re.compile(rb"^(RssAnon|VmSwap|RssShmem|HugetlbPages):\s+(\d+) kB", re.
 
 
 class ServicePlace(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a service runs. `group`: its control group, "" where there is none. `first`: numbers of its first processes."""
+    """Where a service runs."""
 
-    group: str = ""
-    first: tuple[int, ...] = ()
+    group: str = ""  # its control group; "" if it has none
+    first: tuple[int, ...] = ()  # the PIDs of its main processes
 
 
 class Usage(msgspec.Struct, frozen=True, kw_only=True):
-    """The memory and processor time that a service uses. `cpu_s`: seconds of a processor so far; it can fall when processes end that are in
-    no group."""
+    """The memory and CPU time that a service uses."""
 
     memory_mib: int
-    cpu_s: float
+    cpu_s: float  # CPU seconds so far; this can decrease when processes outside a control group exit
 
 
 def usage_of(place: ServicePlace) -> Usage | None:
-    """Measure what a service uses. None: nothing of it runs that this node knows."""
+    """Measure what a service uses. Return None if none of its known processes is running."""
     groups = list(_groups(place.group))
     inside = {pid for group in groups for pid in _processes(group)}
     outside = set(_below(place.first)) - inside
@@ -57,7 +58,9 @@ def usage_of(place: ServicePlace) -> Usage | None:
 
 
 def room(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
-    """MiB of the machine, and how many of them are needed by all that runs. Huge pages that nobody uses are free: services may use them."""
+    """Return the machine's total memory and the memory in use, in MiB. Unused huge pages count as free, because
+    services may use them.
+    """
     found = {
         name: int(rest.split()[0])
         for name, _, rest in (line.partition(":") for line in kernel.read_lines(meminfo))
@@ -69,7 +72,7 @@ def room(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
 
 
 def _groups(top: str) -> Iterator[str]:
-    """A control group and those below it, which containers and some units have."""
+    """Yield a control group and its subgroups, which containers and some units have."""
     waiting, seen = [top] if top else [], 0
     while waiting and seen < _GROUPS_MAX:
         yield (group := waiting.pop())
@@ -78,7 +81,7 @@ def _groups(top: str) -> Iterator[str]:
             with os.scandir(group) as entries:
                 waiting += [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
         except OSError:
-            pass  # it is gone
+            pass  # the group was removed
 
 
 def _processes(group: str) -> list[int]:
@@ -86,7 +89,7 @@ def _processes(group: str) -> list[int]:
 
 
 def _below(first: tuple[int, ...]) -> Iterator[int]:
-    """The processes that live, with all that they have started."""
+    """Yield those of the processes that are alive, and all their descendants."""
     waiting, seen = [pid for pid in first if _read(f"/proc/{pid}/stat")], 0
     while waiting and seen < PROCESSES_MAX:
         yield (pid := waiting.pop())
@@ -95,7 +98,9 @@ def _below(first: tuple[int, ...]) -> Iterator[int]:
 
 
 def _counted(group: str) -> int | None:
-    """The memory of a group as the kernel counts it, where the memory controller is on for this group, as it is for systemd's units."""
+    """Return a group's memory as the kernel accounts it, or None if the memory controller is off for it. It is on for
+    systemd's units.
+    """
     found = dict(line.split() for line in _read(f"{group}/memory.stat").splitlines())
     if b"anon" not in found:
         return None
@@ -104,7 +109,9 @@ def _counted(group: str) -> int | None:
 
 
 def _huge(pids: set[int]) -> int:
-    """Huge pages, which the kernel counts for no group. Processes that have some mostly share them."""
+    """Return the bytes in huge pages, which the kernel charges to no group. Processes mostly share them, so the maximum
+    counts.
+    """
     found = (
         int(text)
         for pid in pids
@@ -134,14 +141,14 @@ def _spent_by_group(group: str) -> float | None:
 
 
 def _ticks(pid: int) -> int:
-    """The processor time of a process in clock ticks, with that of its children that have ended."""
+    """Return a process's CPU time in clock ticks, including that of its exited children."""
     fields = _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
     return sum(map(int, fields[11:15]))
 
 
 def _read(path: str) -> bytes:
     try:
-        with open(path, "rb") as file:  # buffered: the kernel gives a long list page by page
+        with open(path, "rb") as file:  # buffered, because the kernel returns a long list page by page
             return file.read(_BYTES_MAX)
     except OSError:
-        return b""  # it has ended, or the kernel does not tell
+        return b""  # the process has exited, or the kernel lacks the file

@@ -1,8 +1,11 @@
-"""Hears from the kernel when a process of a service ends, when all of them have, when an address of this machine is removed, and when
-something is unmounted.
+"""Receives kernel events when a service's process exits, when all of them have exited, when a local address is removed,
+and when something is unmounted.
 
-An event is only a reason to ask the agent: it says nothing of whether the service runs. The event loop has one descriptor for all.
-Source: pidfd_open(2), epoll(7), rtnetlink(7); "Control Group v2" of the kernel's documentation on `cgroup.events`; proc(5) on `mountinfo`.
+An event is only a reason to run the agent's monitor. It does not say whether the service runs. All events reach the
+event loop through one descriptor.
+
+Source: pidfd_open(2), epoll(7), rtnetlink(7); "Control Group v2" of the kernel's documentation on `cgroup.events`;
+proc(5) on `mountinfo`.
 """
 
 from __future__ import annotations
@@ -30,17 +33,19 @@ _DELADDR = 21
 _HEADER, _ADDRESS = struct.Struct("=IHHII"), struct.Struct("=BBBBI")
 _ATTRIBUTE = struct.Struct("=HH")
 _IFA_ADDRESS, _IFA_LOCAL = 1, 2
-_MESSAGES_MAX = 64  # read in one turn
+_MESSAGES_MAX = 64  # per loop iteration
 _SOCKET_BYTES = 64 * 1024
 _MOUNTS_BYTES_MAX = 4 * 1024 * 1024
 _MOUNT_TABLE = "/proc/self/mountinfo"
-_MOUNTS_FRESH_NS = SECOND  # for how long a reading of the table counts while events are disabled
+_MOUNTS_FRESH_NS = SECOND  # how long a read of the mount table stays valid while events are disabled
 
 
 class KernelWatch:
-    """Hears from the kernel when processes end, addresses are removed, or file systems are unmounted. `ended` gets the service, the
-    process that has ended (None when the group of the service is empty), and its wait status if that is known. `removed` gets the
-    address, and `unmounted` the place. `begin` before anything else."""
+    """Watches for process exits, removed addresses and unmounted file systems. Call `begin` before any other method.
+
+    `on_exit` gets the service, the exited process (None if the service's group has become empty), and its wait status
+    if known. `on_address_removed` gets the address, and `on_unmounted` gets the mount point.
+    """
 
     def __init__(
         self,
@@ -55,7 +60,7 @@ class KernelWatch:
         self._ended, self._removed, self._unmounted = ended, removed, unmounted
         self._poll = select.epoll()
         self._calls: dict[int, Callable[[], None]] = {}  # by descriptor
-        self._of: dict[str, list[int]] = {}  # descriptors of a service
+        self._of: dict[str, list[int]] = {}  # by service
         self._processes: dict[int, Process] = {}
         self._table = -1
         self._mounts: frozenset[bytes] = frozenset()
@@ -64,7 +69,7 @@ class KernelWatch:
 
     @guarded(None)
     def begin(self) -> None:
-        """What the machine does not offer is not heard."""
+        """Start watching. Event sources that this machine does not offer are skipped."""
         self._loop.add_reader(self._poll.fileno(), self._hear)
         with contextlib.suppress(OSError):
             self._socket = socket.socket(
@@ -80,14 +85,14 @@ class KernelWatch:
 
     @guarded(0)
     def watch(self, service: str, processes: Iterable[Process], group: Path | None) -> int:
-        """Watch these processes of a service, in place of those that were watched. Returns how many are watched."""
+        """Watch these processes of a service instead of those watched so far. Return how many are watched."""
         self.forget(service)
         if self._poll.closed:
             return 0
         for process in processes:
             with contextlib.suppress(OSError), _kept(os.pidfd_open(process.pid)) as descriptor:
                 if not process.lives():
-                    raise ProcessLookupError  # the number has been given to another
+                    raise ProcessLookupError  # the PID was reused by another process
                 self._add(descriptor, select.EPOLLIN, partial(self._hear_end, service, descriptor))
                 self._processes[descriptor] = process
                 self._of.setdefault(service, []).append(descriptor)
@@ -97,7 +102,7 @@ class KernelWatch:
                 contextlib.suppress(OSError),
                 _kept(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor,
             ):
-                os.read(descriptor, 4096)  # what was before is no event
+                os.read(descriptor, 4096)  # consume the current state, so that only later changes are events
                 self._add(descriptor, select.EPOLLPRI, partial(self._hear_group, service, descriptor))
                 self._of[service].append(descriptor)
         return watched
@@ -107,7 +112,7 @@ class KernelWatch:
         return any(descriptor in self._processes for descriptor in self._of.get(service, ()))
 
     def has(self, value: str) -> bool:
-        """Whether it is an address of this machine, or a place where something is mounted."""
+        """Return whether `value` is an address of this machine or a mount point."""
         if value.startswith("/"):
             if self.guard.is_disabled:
                 self._poll_mounts()
@@ -120,13 +125,13 @@ class KernelWatch:
             self._drop(descriptor)
 
     def close(self) -> None:
-        with contextlib.suppress(ValueError):  # it was never begun
+        with contextlib.suppress(ValueError):  # `begin` was never called
             self._loop.remove_reader(self._poll.fileno())
         for descriptor in list(self._calls):
             if self._socket is None or descriptor != self._socket.fileno():
                 os.close(descriptor)
         for table in (self._calls, self._of, self._processes):
-            table.clear()  # their numbers are those of other files from now on
+            table.clear()  # the descriptor numbers may now be reused for other files
         if self._socket is not None:
             self._socket.close()
         self._poll.close()
@@ -134,9 +139,10 @@ class KernelWatch:
     def _hear(self) -> None:
         for descriptor, _ in self._poll.poll(0, 256):
             call = self._calls.get(descriptor)
-            if call is not None:  # an earlier one of these may have ended it
+            if call is not None:  # an earlier handler in this batch may have removed it
                 call()
-        if self._table >= 0:  # an event of it is told once, and the event loop has taken it
+        # a mount event is reported only once, and the event loop's own poll has consumed it
+        if self._table >= 0:
             self._hear_mounts()
 
     def _hear_end(self, service: str, descriptor: int) -> None:
@@ -147,7 +153,9 @@ class KernelWatch:
         self._ended(service, process, status)
 
     def _hear_group(self, service: str, descriptor: int) -> None:
-        """A death and a birth within some milliseconds look like nothing, so what the file says counts only when all have ended."""
+        """Report the group if it is empty. Other states are ignored, because an exit and a fork within milliseconds
+        look like no change.
+        """
         try:
             text = os.pread(descriptor, 4096, 0)
         except OSError:
@@ -163,7 +171,7 @@ class KernelWatch:
             try:
                 data = self._socket.recv(_SOCKET_BYTES)
             except OSError:
-                return  # nothing more, or more than the socket could hold: the next monitor tells
+                return  # no more messages, or the socket overflowed; the next monitor will notice
             for address in removed_addresses(data):
                 self._removed(address)
 
@@ -173,7 +181,9 @@ class KernelWatch:
             self._unmounted(kernel.decode_name(place))
 
     def _poll_mounts(self) -> None:
-        """Read the mounts again, because no event does that any more. Disk health and the search for pid files depend on them."""
+        """Reread the mount table, because events no longer trigger that. Disk health and the search for pid files
+        depend on it.
+        """
         if (now := clock.now()) >= self._mounts_expire_at:
             self._mounts_expire_at = now + _MOUNTS_FRESH_NS
             with contextlib.suppress(OSError), open(_MOUNT_TABLE, "rb", buffering=0) as table:
@@ -193,7 +203,7 @@ class KernelWatch:
 
 @contextlib.contextmanager
 def _kept(descriptor: int) -> Iterator[int]:
-    """Close a descriptor if the block fails to watch it."""
+    """Yield the descriptor, and close it if the block raises OSError."""
     try:
         yield descriptor
     except OSError:
@@ -214,7 +224,7 @@ def _is_own_address(text: str) -> bool:
 
 
 def removed_addresses(data: bytes) -> list[str]:
-    """The addresses whose removal these netlink messages report."""
+    """Return the addresses whose removal these netlink messages report."""
     found = []
     while len(data) >= _HEADER.size:
         length, kind, _, _, _ = _HEADER.unpack_from(data)
@@ -240,7 +250,7 @@ def _attributes(data: bytes) -> Iterable[tuple[int, bytes]]:
 
 
 def _places(table: int) -> frozenset[bytes]:
-    """Where something is mounted; read from the beginning."""
+    """Read the mount table from its beginning, and return the mount points."""
     os.lseek(table, 0, os.SEEK_SET)
     text = b""
     while len(text) < _MOUNTS_BYTES_MAX and (more := os.read(table, 65536)):
@@ -250,7 +260,7 @@ def _places(table: int) -> frozenset[bytes]:
 
 
 def _plain(place: bytes) -> bytes:
-    """The kernel writes blanks and some others in octal."""
+    """Decode the octal escapes that the kernel uses for spaces and some other characters."""
     for code, character in ((b"\\040", b" "), (b"\\011", b"\t"), (b"\\012", b"\n"), (b"\\134", b"\\")):
         place = place.replace(code, character)
     return place

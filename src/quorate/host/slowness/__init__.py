@@ -1,1 +1,4 @@
-"""What a slow operation waits for: facts from the kernel, collected by a process of its own. `core/slowness` makes a sentence of them."""
+"""Find out what a slow operation is waiting for.
+
+A separate process collects the facts from the kernel. `core/slowness` turns them into an explanation for the user.
+"""

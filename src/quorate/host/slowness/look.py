@@ -1,9 +1,10 @@
-"""A look at the processes of one slow operation, and at those of its service: a program of its own, which prints facts and ends.
+"""Sample the processes of one slow operation and of its service, print the facts as JSON, and exit.
 
-It may hang where the operation hangs, so the manager gives it a limit, and never does the same itself. It uses the standard library alone,
-as that starts faster.
+This is a separate program because it may hang on whatever the operation hangs on. The manager runs it with a time
+limit, and never samples processes itself. It uses only the standard library, which makes it start faster.
 
-It looks several times within a second. What lasted all the time is what is waited for; what changed is work.
+It takes several samples within a second. A wait that lasts through all samples is what the process is blocked on;
+anything that changes counts as work.
 """
 
 from __future__ import annotations
@@ -20,29 +21,37 @@ from . import places, sockets, tasks
 from .tasks import DESCRIPTOR, POLLS
 
 MOMENTS = 8
-OPERATION_MAX = 200  # processes
+OPERATION_MAX = 200  # Most processes of the operation that are sampled.
 SERVICE_MAX = 300
-LINKED_MAX = 20  # of others, on which these wait
-_SLEEPS = {"nanosleep": 0, "clock_nanosleep": 2}  # which argument says how long
+LINKED_MAX = 20  # Most other processes that are sampled because the operation or the service waits for them.
+# For each sleep call, the index of the argument that holds the duration.
+_SLEEPS = {"nanosleep": 0, "clock_nanosleep": 2}
 _WRITABLE = 0o200
 
 
 class SeenProcess:
-    """One process during the look. `wait`: the one that lasts, for which `told` has the details."""
+    """The samples of one process. `missed_samples` is the number of samples that were taken before the process
+    appeared.
+    """
 
     def __init__(self, pid: int, parent: int, before: int) -> None:
         self.pid, self.parent, self.name = pid, parent, tasks.name(pid)
-        self.states = "-" * before
-        self.reaped = [0, 0]  # processor time of its children that have ended, at first and at last
+        self.states = "-" * before  # One state letter per sample; "-" if the process did not exist.
+        self.reaped = [0, 0]  # CPU time of its exited children in ms, at the first and at the last sample.
         self.moments: list[tasks.ThreadSample] = []
-        self.files: list[tuple[str, Any]] = []  # and places, while it waited for a disk
-        self.wait: tuple[object, ...] = ()
+        # The file and its file system, for each sample in which the process waited for a disk.
+        self.files: list[tuple[str, Any]] = []
+        self.wait: tuple[object, ...] = ()  # Identifies the lasting wait that `wait_details` describes.
         self.told: dict[str, Any] = {}
 
 
 class WaitSampler:
-    """One look at what the processes of a slow action wait for. `is_kept`: the first process is a keeper. Its oldest child is the agent,
-    and the others are the service."""
+    """Samples what the processes of a slow operation are waiting for.
+
+    `main_pid` is the operation's main process, `cgroup` is the directory of the service's control group, and `service`
+    lists the service's main processes. With `has_holder`, `main_pid` is a holder process: its oldest child is the
+    agent, and its other children belong to the service.
+    """
 
     def __init__(self, first: int, group: str, service: list[int], *, is_kept: bool) -> None:
         if is_kept:
@@ -54,8 +63,8 @@ class WaitSampler:
         self._first, self._group, self._service = first, group, service
         self._seen: dict[int, SeenProcess] = {}
         self._operation: set[int] = set()
-        self._own: set[int] = set()  # of the service
-        self._linked: dict[int, None] = {}
+        self._own: set[int] = set()
+        self._linked: dict[int, None] = {}  # An ordered set of the processes that sampled processes wait for.
         self._mounts: dict[int, list[places.Mount]] = {}
         self._count = 0
 
@@ -75,7 +84,7 @@ class WaitSampler:
             seen.states += "" if pid in present else "-"
 
     def _add(self, pid: int) -> bool:
-        """Whether there is still such a process."""
+        """Take one sample of a process. Return False if the process no longer exists."""
         moment, reaped = tasks.moment(pid), tasks.reaped_ms(pid)
         if moment is None:
             return False
@@ -105,7 +114,7 @@ class WaitSampler:
         return self._mounts[pid]
 
     def _details(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
-        """What a thread waits for, if it sleeps until something happens."""
+        """Return the details of what a thread is waiting for, or {} unless it is in an interruptible sleep."""
         if moment.state != "S":
             return {}
         told: dict[str, Any] = {}
@@ -121,7 +130,8 @@ class WaitSampler:
             told["ends"] = (
                 [wanted] if 0 < wanted < 1 << 31 and (moment.call == "wait4" or moment.arguments[0] == 1) else []
             )
-        elif pid not in self._own or moment.call not in POLLS:  # what a service polls are its clients
+        # A service that polls is only waiting for its clients.
+        elif pid not in self._own or moment.call not in POLLS:
             told |= self._descriptors(pid, moment)
         if moment.call not in POLLS and "sockets" not in told and "ends" not in told:
             file, mount = places.waited_for(pid, moment)
@@ -132,6 +142,9 @@ class WaitSampler:
         return told
 
     def _descriptors(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
+        """Return the sockets that a thread waits for ("sockets"), and the processes behind the pipes and pidfds that it
+        waits for ("ends").
+        """
         if moment.call not in POLLS and moment.call not in DESCRIPTOR:
             return {}
         found: list[dict[str, Any]] = []
@@ -149,7 +162,7 @@ class WaitSampler:
         return {name: value for name, value in (("sockets", found), ("ends", ends)) if value}
 
     def _other_ends(self, pid: int, number: int, target: str) -> list[int]:
-        """Who can write into a pipe that is read, or read what is written."""
+        """Return the processes that hold the opposite end of a pipe, and sample them from now on."""
         writes = _is_writable(pid, number)
         found = []
         for other in sockets.owners([int(target[6:-1])], [each for each in self._known() if each != pid], "pipe"):
@@ -163,8 +176,11 @@ class WaitSampler:
         return self._link(found)
 
     def _servers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
-        """The processes at the other end of these sockets. `listener`: of a socket in the file system, who began to listen; maybe its child
-        answers."""
+        """Return the processes that own the sockets with these inodes, and sample them from now on.
+
+        For a Unix socket, `listener` is the process that started to listen; one of its children may be serving the
+        connection.
+        """
         near = [
             each for each in dict.fromkeys((*self._known(), *tasks.tree([listener] if listener else []))) if each != pid
         ]
@@ -176,7 +192,7 @@ class WaitSampler:
         return self._link(found)
 
     def _link(self, found: list[int]) -> list[int]:
-        """Look at these processes too from now on, as far as there is room."""
+        """Include these processes in later samples, up to `LINKED_MAX` in total. Return the first `LINKED_MAX` of them."""
         for each in found[:LINKED_MAX]:
             if len(self._linked) < LINKED_MAX:
                 self._linked[each] = None
@@ -186,6 +202,9 @@ class WaitSampler:
         return list(dict.fromkeys((*self._seen, *self._own)))
 
     def facts(self, window_ms: int, before: dict[str, tuple[str, int]]) -> dict[str, Any]:
+        """Return the result of all samples. `before` holds the I/O counters of the block devices from before the first
+        sample.
+        """
         after = places.completed()
         processes = [self._told(each) for each in self._seen.values() if self._is_of_interest(each)]
         numbers = {each["place"]["device"] for each in processes if each.get("place")}
@@ -201,7 +220,9 @@ class WaitSampler:
         }
 
     def _is_of_interest(self, seen: SeenProcess) -> bool:
-        """A service may have hundreds of processes that wait for their clients."""
+        """Return whether to report a process. A service may have hundreds of processes that only wait for their
+        clients.
+        """
         return seen.pid not in self._own or seen.pid in self._linked or not set(seen.states) <= set("S-")
 
     def _told(self, seen: SeenProcess) -> dict[str, Any]:
@@ -210,7 +231,7 @@ class WaitSampler:
         told: dict[str, Any] = {"pid": seen.pid, "parent": seen.parent, "name": seen.name, "states": seen.states}
         is_operation = not self._operation.isdisjoint(
             (seen.pid, seen.parent)
-        )  # one that began since is in the service's group, too
+        )  # A child that the operation started in the meantime is in the service's cgroup too.
         told["part"] = "operation" if is_operation else "service" if seen.pid in self._own else "other"
         told["call"] = calls.pop() if len(calls) == 1 else ""
         told["ran_ms"] = _since(seen, first.ran, last.ran) + seen.reaped[1] - seen.reaped[0]
@@ -236,13 +257,15 @@ class WaitSampler:
 
 
 def _since(seen: SeenProcess, first: int, last: int) -> int:
-    """By how many ms a counter has grown during the look. A process that began during the look has done all of it in this time."""
+    """Return how much a nanosecond counter grew during the sampling, in ms. For a process that started meanwhile, count
+    from zero.
+    """
     return (last - (0 if seen.states.startswith("-") else first)) // 1_000_000
 
 
 def _length(pid: int, moment: tasks.ThreadSample) -> float:
     if moment.call == "clock_nanosleep" and moment.arguments[1]:
-        return 0  # until a time of the clock
+        return 0  # The call sleeps until an absolute time.
     parts = tasks.numbers(pid, moment.arguments[_SLEEPS[moment.call]], 2, 8)
     return parts[0] + parts[1] / 1e9 if len(parts) == 2 else 0
 
@@ -255,7 +278,7 @@ def _is_writable(pid: int, number: int) -> bool:
 
 
 def _is_frozen(pid: int) -> bool:
-    """Whether a process's control group is frozen, in version 2 or 1."""
+    """Return whether the control group of a process is frozen, under cgroup v2 or v1."""
     for line in kernel.split_lines(tasks.text(f"/proc/{pid}/cgroup")):
         _, controllers, path = line.split(":", 2)
         if not controllers and "frozen 1" in tasks.text(f"{_unified()}{path}/cgroup.events"):
@@ -272,16 +295,21 @@ def _unified() -> str:
 
 
 def _has_waiting_title(seen: SeenProcess) -> bool:
-    """Whether a process of PostgreSQL says in its title that it waits. Only the end of the command line is looked at: it may hold
-    passwords."""
+    """Return whether a PostgreSQL process shows "waiting" in its title.
+
+    Only the end of the command line is examined, because the rest may contain passwords.
+    """
     if not seen.name.startswith("postgres"):
         return False
     return tasks.patiently(lambda: tasks.text(f"/proc/{seen.pid}/cmdline"), "").rstrip("\0 ").endswith(" waiting")
 
 
 def main(arguments: list[str]) -> None:
-    """Take the look, and print its facts as JSON. The arguments: first process of the operation, control group of the service ("": none),
-    its first processes, ms for the look, and "kept" if the first process is a keeper."""
+    """Take the samples and print the facts as JSON.
+
+    The arguments are: the operation's main process; the service's control group ("" for none); the service's main
+    processes; the sampling window in ms; and "kept" if the operation's main process is a holder process.
+    """
     first, group, service, window, kept = arguments
     look = WaitSampler(int(first), group, [int(each) for each in service.split()], is_kept=kept == "kept")
     before, begun = places.completed(), tasks.now_s()
@@ -291,7 +319,7 @@ def main(arguments: list[str]) -> None:
         look.take()
     elapsed = int((tasks.now_s() - begun) * 1000)
     print(json.dumps(look.facts(elapsed, before)), flush=True)
-    os._exit(0)  # a thread that waits for a dead disk must not hold up the end
+    os._exit(0)  # A thread that is blocked on a dead disk must not delay the exit.
 
 
 if __name__ == "__main__":

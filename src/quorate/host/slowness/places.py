@@ -1,6 +1,8 @@
-"""Files, their locks, the file systems on which they are, and the devices below.
+"""Facts about the files that a slow process waits for: their locks, their file systems, and the block devices
+underneath.
 
-A file that a process waits for is never asked itself: it would not answer.
+The sampler of slow operations uses this module. It never accesses such a file directly, because that access would hang
+too.
 """
 
 from __future__ import annotations
@@ -13,23 +15,25 @@ from quorate.base import kernel
 from . import tasks
 from .tasks import DESCRIPTOR, PATH_FIRST, PATH_SECOND
 
-LINKS_MAX = 40  # of symbolic ones in a path, as in the kernel
-FULL_MAX = 3
+LINKS_MAX = 40  # Most symbolic links in a path, as in the kernel.
+FULL_MAX = 3  # Most full file systems that are reported.
 MOUNTS_MAX = 2000
 _AT_FDCWD = -100
 _INT = 1 << 32
 
 
 class Mount(NamedTuple):
-    number: str
-    device: str  # "8:1"; "0:..." has no disk of its own
+    """One line of /proc/PID/mountinfo."""
+
+    number: str  # The mount ID.
+    device: str  # Major and minor number, such as "8:1". A mount with major number 0 has no disk of its own.
     point: str
     type: str
     source: str
 
 
 def mounts(pid: int) -> list[Mount]:
-    """The mounts as a process sees them."""
+    """Return the mounts as a process sees them."""
     found = []
     for line in kernel.split_lines(tasks.text(f"/proc/{pid}/mountinfo", 1024 * 1024))[:MOUNTS_MAX]:
         before, _, behind = line.partition(" - ")
@@ -46,7 +50,9 @@ def _plain(text: str) -> str:
 
 
 def mount_of(path: str, known: list[Mount]) -> Mount | None:
-    """The mount that holds a file, by its path alone. Of several at one point the last one hides the others."""
+    """Return the mount that contains a file, judging by the path alone. Of several mounts at one point, the last hides
+    the others.
+    """
     best = None
     for each in known:
         inside = path == each.point or path.startswith(each.point.rstrip("/") + "/")
@@ -56,7 +62,9 @@ def mount_of(path: str, known: list[Mount]) -> Mount | None:
 
 
 class Walk:
-    """Follows a path to where its symbolic links lead. `reached`: the part that is being asked for, also if no answer comes."""
+    """Follows the symbolic links in a path. `reached` is the prefix that is being looked up, so it is useful even if
+    the lookup hangs.
+    """
 
     def __init__(self, path: str) -> None:
         self.reached = "/"
@@ -85,7 +93,10 @@ class Walk:
 
 
 def waited_for(pid: int, moment: tasks.ThreadSample) -> tuple[str, str]:
-    """The file of its system call, and the number of that file's mount, "" where only the path is known; two times "" for none."""
+    """Return the path and the mount ID of the file that a thread's system call works on.
+
+    The mount ID is "" if only the path is known. Both are "" if the call has no file.
+    """
     call, arguments = moment.call, moment.arguments
     if call in DESCRIPTOR:
         return of_descriptor(pid, arguments[0] % _INT)
@@ -104,6 +115,7 @@ def waited_for(pid: int, moment: tasks.ThreadSample) -> tuple[str, str]:
 
 
 def of_descriptor(pid: int, number: int) -> tuple[str, str]:
+    """Return the path and the mount ID of an open file."""
     path = tasks.link(f"/proc/{pid}/fd/{number}")
     lines = tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines() if path.startswith("/") else []
     mount = next((line.split()[1] for line in lines if line.startswith("mnt_id:")), "")
@@ -111,18 +123,20 @@ def of_descriptor(pid: int, number: int) -> tuple[str, str]:
 
 
 def place(path: str, mount: str, known: list[Mount]) -> dict[str, Any] | None:
-    """The file system of a path, as it stands in the facts."""
+    """Return the facts about the file system of a path, or None if its mount is not found."""
     found = next((each for each in known if each.number == mount), None) if mount else mount_of(path, known)
     if found is None:
         return None
     own = (
         tasks.text(f"/sys/class/block/{os.path.basename(path)}/dev").strip() if found.type == "devtmpfs" else ""
-    )  # a disk without files
+    )  # The path is a block device that is used without a file system.
     return {"point": found.point, "type": found.type, "source": found.source, "device": own or _disk_of(found)}
 
 
 def _disk_of(mount: Mount) -> str:
-    """The device number of a mount's disk: some file systems do not have that of their disk."""
+    """Return the device number of the disk behind a mount. Some file systems report a number that is not that of their
+    disk.
+    """
     if not mount.device.startswith("0:"):
         return mount.device
     if not mount.source.startswith("/dev/"):
@@ -145,7 +159,9 @@ def _disk_of(mount: Mount) -> str:
 
 
 def completed() -> dict[str, tuple[str, int]]:
-    """The name of each block device, and how many requests it has ended since the machine runs."""
+    """Return, by device number, the name of each block device and the number of requests that it has completed since
+    boot.
+    """
     found = {}
     for line in tasks.text("/proc/diskstats", 1024 * 1024).splitlines():
         fields = line.split()
@@ -156,6 +172,9 @@ def completed() -> dict[str, tuple[str, int]]:
 
 
 def device(number: str, before: dict[str, tuple[str, int]], after: dict[str, tuple[str, int]]) -> dict[str, Any] | None:
+    """Return the facts about a block device, given two results of `completed_requests`. Return None if the device is
+    unknown.
+    """
     if number not in after:
         return None
     name, count = after[number]
@@ -168,7 +187,9 @@ def device(number: str, before: dict[str, tuple[str, int]], after: dict[str, tup
 
 
 def full(pids: list[int]) -> list[str]:
-    """File systems without room on which one of these processes has a file open or works."""
+    """Return the mount points of the full file systems on which one of these processes has an open file or its working
+    directory.
+    """
     found: list[str] = []
     asked: set[str] = set()
     for pid in pids:
@@ -200,14 +221,14 @@ def _is_full(point: str) -> bool:
     return found.f_blocks > 0 and found.f_bavail == 0 or found.f_files > 0 and found.f_favail == 0
 
 
-# Who holds the lock on a file for which a process waits.
-# `/proc/locks` names who took a `flock`, which may have ended since, while a program that it has started holds it on. So the open files
-# of the others are asked, as far as there is time.
+# The rest of this file finds the holders of a file lock that a process is waiting for. `/proc/locks` names the process
+# that took a `flock`, but that process may have exited while a program that it started still holds the lock. So the
+# open files of other processes are searched, as far as time allows.
 
 
 LOCKS_LOOK_S = 0.6
 HOLDERS_MAX = 3
-_SET_AND_WAIT = {7, 38}  # F_SETLKW, F_OFD_SETLKW; on all machines that `tasks` knows
+_SET_AND_WAIT = {7, 38}  # F_SETLKW and F_OFD_SETLKW, on all architectures that `tasks` supports.
 
 
 def is_lock(moment: tasks.ThreadSample) -> bool:
@@ -215,7 +236,10 @@ def is_lock(moment: tasks.ThreadSample) -> bool:
 
 
 def lock_holders(pid: int, moment: tasks.ThreadSample) -> list[int]:
-    """The process itself does not count, even if it has the file locked in another way."""
+    """Return the processes that hold the lock that a thread is waiting for.
+
+    The waiting process itself does not count, even if it has locked the file in another way.
+    """
     number = moment.arguments[0] % (1 << 32)
     path, kind = tasks.link(f"/proc/{pid}/fd/{number}"), "FLOCK" if moment.call == "flock" else "POSIX"
     inode = next(
@@ -240,6 +264,7 @@ def lock_holders(pid: int, moment: tasks.ThreadSample) -> list[int]:
 
 
 def _named(inode: str) -> list[int]:
+    """Return the PIDs that `/proc/locks` lists as holders of a lock on this inode."""
     lines = [line.split() for line in tasks.text("/proc/locks", 1024 * 1024).splitlines()]
     return [
         int(each[4])
@@ -249,7 +274,7 @@ def _named(inode: str) -> list[int]:
 
 
 def all_processes(most: int = 200_000) -> list[int]:
-    """The youngest first: who holds a lock for a short work has not been there for long."""
+    """Return all PIDs, the highest first: a process that holds a lock for a short job was probably started recently."""
     return sorted((int(each) for each in os.listdir("/proc") if each.isdigit()), reverse=True)[:most]
 
 

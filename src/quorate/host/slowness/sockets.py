@@ -1,7 +1,8 @@
-"""The sockets for which a process waits: who is at the other end, and how far the conversation has come.
+"""Facts about the sockets that a slow process waits for: the peer, and the state of the connection.
 
-The kernel gives this program a second descriptor of the same socket (`pidfd_getfd`), of which it only asks the state. So no list of all the
-machine's connections is read, but for one that is just being made, or that ends in another process of this machine.
+The sampler of slow operations duplicates the socket's descriptor with `pidfd_getfd`, and only queries its state. This
+avoids reading the table of all connections of the machine, except for a connection that is still being established or
+whose peer is another process on this machine.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from . import tasks
 from .tasks import POLLS
 
 PIDFD_GETFD = 438
-WAITED_MAX = 64  # descriptors of one poll
+WAITED_MAX = 64  # Most descriptors of one poll call that are examined.
 TABLE_BYTES_MAX = 8 * 1024 * 1024
 DESCRIPTORS_MAX = 5000
 _ESTABLISHED, _SYN_SENT, _LISTEN = 1, 2, 10
@@ -28,7 +29,7 @@ _INT = 1 << 32
 
 
 def waited_for(pid: int, moment: tasks.ThreadSample) -> list[int]:
-    """Descriptors for which a system call waits."""
+    """Return the descriptors that a thread's system call is waiting for."""
     call, arguments = moment.call, moment.arguments
     if call in ("poll", "ppoll"):
         pairs = tasks.numbers(pid, arguments[0], min(arguments[1], WAITED_MAX) * 2, 4)
@@ -49,7 +50,9 @@ def waited_for(pid: int, moment: tasks.ThreadSample) -> list[int]:
 
 
 def facts(pid: int, number: int, moment: tasks.ThreadSample) -> dict[str, Any] | None:
-    """The facts of the socket behind one descriptor; None if it is no socket or cannot be asked."""
+    """Return the facts about the socket behind a descriptor, or None if it is not a socket. A socket that cannot be
+    queried has the kind "other".
+    """
     inode = tasks.link(f"/proc/{pid}/fd/{number}")
     if not inode.startswith("socket:["):
         return None
@@ -86,7 +89,7 @@ def _network(found: socket.socket, inode: int, pid: int) -> dict[str, Any]:
     try:
         told["peer"] = _written(*found.getpeername()[:2])
     except OSError:
-        pass  # not connected, or not yet
+        pass  # The socket is not connected, or not yet.
     if kind != "tcp":
         return told
     state, retries = struct.unpack("BxB", found.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 3))
@@ -107,13 +110,13 @@ def _written(host: str, port: int) -> str:
 
 
 def _is_here(found: socket.socket) -> bool:
-    """Whether the peer may be on this machine: its address is our own, or a loopback one."""
+    """Return whether the peer may be on this machine: its address is the socket's own or a loopback address."""
     own, peer = found.getsockname()[0], found.getpeername()[0]
     return bool(own == peer or peer.removeprefix("::ffff:").startswith("127."))
 
 
 def _rows(pid: int) -> list[tuple[str, str, int, int]]:
-    """Connections of TCP where the process is: own address, peer's, state, inode."""
+    """Return the TCP connections in the network namespace of a process, as (local address, peer address, state, inode)."""
     found = []
     for table in ("tcp", "tcp6"):
         for line in tasks.text(f"/proc/{pid}/net/{table}", TABLE_BYTES_MAX).splitlines()[1:]:
@@ -130,7 +133,10 @@ def _address(text: str) -> str:
 
 
 def _servers(pid: int, own: str, peer: str) -> list[int]:
-    """Sockets of this machine at the other end, by inode: that of the connection, or where nobody has accepted it, those that listen."""
+    """Return the inodes of the local sockets at the other end of a connection.
+
+    If the connection has not been accepted yet, return the inodes of the sockets that listen on its port.
+    """
     rows = _rows(pid)
     ends = [inode for local, remote, state, inode in rows if local == peer and remote == own]
     if any(ends):
@@ -162,6 +168,7 @@ def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.ThreadSample
 
 
 def _written_path(pid: int, moment: tasks.ThreadSample) -> str:
+    """Return the socket path that a thread passed to `connect` or `sendto`."""
     at, size = (
         (moment.arguments[1], moment.arguments[2])
         if moment.call == "connect"
@@ -171,7 +178,9 @@ def _written_path(pid: int, moment: tasks.ThreadSample) -> str:
 
 
 def _other_end(inode: int) -> int:
-    """The inode of the socket at the other end; 0 if nobody has accepted the connection. Source: `man 7 sock_diag`."""
+    """Return the inode of a Unix socket's peer, or 0 if the connection has not been accepted. Source: `man 7
+    sock_diag`.
+    """
     request = struct.pack("=BBHIIIII", socket.AF_UNIX, 0, 0, 0xFFFFFFFF, inode, 4, 0xFFFFFFFF, 0xFFFFFFFF)
     try:
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
@@ -182,7 +191,7 @@ def _other_end(inode: int) -> int:
         return 0
     if struct.unpack_from("=H", answer, 4)[0] != 20:
         return 0
-    at = 16 + 16  # behind both headers
+    at = 16 + 16  # Skip both headers.
     while at + 4 <= len(answer):
         size, name = struct.unpack_from("=HH", answer, at)
         if name == 2 and size >= 8:
@@ -192,7 +201,7 @@ def _other_end(inode: int) -> int:
 
 
 def owners(inodes: list[int], asked: list[int], kind: str = "socket") -> list[int]:
-    """Which of these processes have a socket (or a pipe) open."""
+    """Return those of the processes that have one of these sockets (or pipes) open."""
     wanted = {f"{kind}:[{inode}]" for inode in inodes if inode}
     found = []
     for pid in asked if wanted else []:
@@ -206,13 +215,12 @@ def owners(inodes: list[int], asked: list[int], kind: str = "socket") -> list[in
 
 
 class _Connection(NamedTuple):
-    """A TCP connection. `own`, `peer`: address and port, as the kernel packs them. `sent_ms`: ago; -1 where no data was sent, or none had
-    come before."""
+    """A TCP connection."""
 
-    own: bytes
-    peer: bytes
+    own: bytes  # The local address and port, packed as by the kernel.
+    peer: bytes  # The peer's address and port, in the same form.
     inode: int
-    sent_ms: int
+    sent_ms: int  # Time since data was last sent; -1 if none was sent, or none was received before.
 
     @property
     def port(self) -> bytes:
@@ -220,8 +228,11 @@ class _Connection(NamedTuple):
 
 
 def answered_ms(pids: list[int], operation: list[int]) -> int:
-    """How long ago these processes sent something to a client that had asked, over TCP; -1 if there is no such client. The `operation`,
-    which waits for them, is none: a greeting that it got says nothing of the others."""
+    """Return how long ago these processes last replied to a TCP client, or -1 if there is no such client.
+
+    The processes in `operation`, which are waiting for them, do not count as clients: a greeting that they received
+    says nothing about other clients.
+    """
     own, asking = _sockets(pids), _sockets(operation)
     ports = {each.port for each in _connections(1 << _LISTEN) if each.inode in own}
     found = _connections(1 << _ESTABLISHED)
@@ -233,7 +244,7 @@ def answered_ms(pids: list[int], operation: list[int]) -> int:
 
 
 def _sockets(pids: list[int]) -> set[int]:
-    """The inodes of the sockets that these processes have open."""
+    """Return the inodes of the sockets that these processes have open."""
     own = set()
     for pid in pids:
         try:
@@ -246,17 +257,19 @@ def _sockets(pids: list[int]) -> set[int]:
 
 
 _DUMP_MAX = 4 * 1024 * 1024
-_INFO_BYTES = 136  # up to the number of bytes that were received
+_INFO_BYTES = 136  # The size of `struct tcp_info` up to and including the count of received bytes.
 _IPV4_IN_IPV6 = bytes(10) + b"\xff\xff"
 
 
 def _connections(states: int) -> list[_Connection]:
-    """The TCP connections in these states. Source: `struct inet_diag_msg`, `struct tcp_info`."""
+    """Return the TCP connections whose state is in the bit mask `states`. Source: `struct inet_diag_msg`, `struct
+    tcp_info`.
+    """
     found: list[_Connection] = []
     for family in (socket.AF_INET, socket.AF_INET6):
         request = struct.pack("=BBBBI", family, socket.IPPROTO_TCP, 1 << 1, 0, states) + bytes(
             48
-        )  # with INET_DIAG_INFO
+        )  # The request asks for INET_DIAG_INFO.
         try:
             with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
                 netlink.settimeout(tasks.PATIENCE_S)
@@ -272,11 +285,11 @@ def _connections(states: int) -> list[_Connection]:
 
 
 def _add(found: list[_Connection], answer: bytes) -> bool:
-    """Whether more is to come."""
+    """Append the connections in a netlink reply to `connections`. Return whether more replies follow."""
     at = 0
     while at + 16 <= len(answer):
         size, kind = struct.unpack_from("=IH", answer, at)
-        if kind != 20:  # the end, or an error
+        if kind != 20:  # The end of the dump, or an error.
             return False
         size_of_address = 4 if answer[at + 16] == socket.AF_INET else 16
         own, peer = [
@@ -290,7 +303,8 @@ def _add(found: list[_Connection], answer: bytes) -> bool:
             length, name = struct.unpack_from("=HH", answer, place)
             if name == 2 and length >= 4 + _INFO_BYTES:
                 acknowledged, received = struct.unpack_from("=QQ", answer, place + 4 + 120)
-                if acknowledged > 1 and received:  # a new connection has sent nothing, whatever its times say
+                # A new connection has sent nothing, whatever its timestamps say.
+                if acknowledged > 1 and received:
                     sent = struct.unpack_from("=I", answer, place + 4 + 44)[0]
             place += max(4, length + 3 & ~3)
         found.append(_Connection(own, peer, inode, sent))

@@ -1,6 +1,8 @@
-"""One task (a process, or a thread of it) as /proc tells of it at one moment: what it does, in which system call, with which arguments.
+"""Read the momentary state of a task (a process or a thread) from /proc: what it is doing, in which system call, and
+with which arguments.
 
-Whatever could wait for the task itself or for a disk is done by `patiently`, in a thread of its own: this program must end in time.
+The sampler of slow operations must exit in time. So anything that could block on the task itself or on a disk goes
+through `call_with_timeout`, which runs it in a separate thread.
 """
 
 from __future__ import annotations
@@ -12,8 +14,9 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 
-# System calls in which a process can wait, by name: their numbers, and which argument says for what.
-# Source: `asm/unistd_64.h` and `asm-generic/unistd.h` of Linux 6.1. On other machines no call is known, so no sentence is made of one.
+# The numbers and names of the system calls in which a process can wait. The sets further down say which argument names
+# the object of the wait. Source: `asm/unistd_64.h` and `asm-generic/unistd.h` of Linux 6.1. On other architectures no
+# call is known, so no explanation is based on one.
 
 
 _X86_64 = (
@@ -48,7 +51,7 @@ def _table(text: str) -> dict[int, str]:
 _TEXTS = {"x86_64": _X86_64, "aarch64": _AARCH64}
 _CALL_NAMES = _table(_TEXTS.get(os.uname().machine, ""))
 
-# Where the path is among the arguments; behind the number of a directory where it is the second.
+# Calls that take a path as their first argument, and calls that take it as their second, after a directory descriptor.
 PATH_FIRST = frozenset(
     "open stat lstat access execve truncate chdir rename mkdir rmdir creat link unlink readlink chmod chown lchown statfs umount2 "
     "setxattr getxattr lgetxattr".split()
@@ -57,7 +60,7 @@ PATH_SECOND = frozenset(
     "openat openat2 newfstatat statx faccessat faccessat2 mkdirat unlinkat renameat renameat2 linkat readlinkat fchmodat fchownat "
     "utimensat execveat mount".split()
 )
-# The first argument is the number of an open file.
+# Calls whose first argument is a file descriptor.
 DESCRIPTOR = frozenset(
     "read write close fstat ioctl pread64 pwrite64 readv writev preadv pwritev sendto recvfrom sendmsg recvmsg connect accept "
     "accept4 fcntl flock fsync fdatasync ftruncate getdents getdents64 fstatfs syncfs fallocate copy_file_range splice".split()
@@ -68,7 +71,7 @@ POLLS = frozenset("poll ppoll select pselect6 epoll_wait epoll_pwait epoll_pwait
 PATIENCE_S = 0.2
 THREADS_MAX = 64
 CHILDREN_MAX = 500
-FUNCTIONS_MAX = 16  # of the kernel's stack
+FUNCTIONS_MAX = 16  # Most frames of a kernel stack that are reported.
 PATH_BYTES_MAX = 4096
 _PAGE = 4096
 _TICKS = os.sysconf("SC_CLK_TCK")
@@ -76,22 +79,23 @@ T = TypeVar("T")
 
 
 class ThreadSample(NamedTuple):
-    """What a thread does at one moment. `state`: a letter, as `ps` has it. `call`: "" outside of any, "?" for one that is not known here.
-    `ran`, `waited`: ns on a processor, and ready without one, since it began. `threads`: of its process. `active_threads`: the other
-    threads that do not just wait for a thread of the same process."""
+    """What a thread is doing at one moment."""
 
-    task: int
-    state: str
-    call: str = ""
+    task: int  # The thread ID.
+    state: str  # The state letter, as `ps` shows it.
+    call: str = ""  # The system call; "" outside a call, and "?" for a call that is not in the table.
     arguments: tuple[int, ...] = ()
-    ran: int = 0
-    waited: int = 0
-    threads: int = 1
+    ran: int = 0  # CPU time since the thread started, in ns.
+    waited: int = 0  # Time spent runnable but without a CPU since the thread started, in ns.
+    threads: int = 1  # The number of threads in the process.
+    # The number of other threads that are not merely waiting for a thread of the same process.
     active_threads: int = 0
 
     @property
     def wait(self) -> tuple[object, ...]:
-        """The same as long as it is the same wait. Later arguments are times, which a program counts down."""
+        """Return a key that stays equal while the same wait lasts. Later arguments are left out: they are timeouts,
+        which programs count down.
+        """
         return self.task, self.call, self.arguments[:2]
 
 
@@ -100,9 +104,9 @@ def now_s() -> float:
 
 
 def text(path: str, most: int = 65536) -> str:
-    """The text of a file; "" where it cannot be read."""
+    """Return the text of a file, or "" if it cannot be read."""
     try:
-        with open(path, "rb") as file:  # buffered: the kernel gives a table page by page
+        with open(path, "rb") as file:  # Buffered, because the kernel returns a table one page at a time.
             return (file.read(most) or b"").decode(errors="replace")
     except OSError:
         return ""
@@ -116,7 +120,9 @@ def link(path: str) -> str:
 
 
 def patiently(ask: Callable[[], T], otherwise: T) -> T:
-    """The answer, if it comes in time."""
+    """Call `function` in a separate thread and return its result, or `default` if it takes longer than
+    `CALL_TIMEOUT_S`.
+    """
     answers: list[T] = []
     thread = threading.Thread(target=lambda: answers.append(ask()), daemon=True)
     thread.start()
@@ -125,15 +131,16 @@ def patiently(ask: Callable[[], T], otherwise: T) -> T:
 
 
 def stat(pid: int, task: int = 0) -> list[str]:
-    """The fields of a process's `stat` file from the state on: field 3 of the kernel's documentation is the first. Nothing of one that has
-    ended."""
+    """Return the fields of a task's `stat` file, starting with the state (field 3 in the kernel's documentation).
+    Return [] if the task has exited.
+    """
     place = f"/proc/{pid}/task/{task}/stat" if task else f"/proc/{pid}/stat"
     fields = text(place).rpartition(")")[2].split()
     return fields if len(fields) > 20 and fields[0] not in "ZX" else []
 
 
 def reaped_ms(pid: int) -> int:
-    """Processor time of its children that have ended."""
+    """Return the CPU time of the exited children of a process."""
     fields = stat(pid)
     return (int(fields[13]) + int(fields[14])) * 1000 // _TICKS if fields else 0
 
@@ -143,7 +150,11 @@ def name(pid: int) -> str:
 
 
 def moment(pid: int) -> ThreadSample | None:
-    """What says most of it: a thread that waits for a disk, else the first one; where that only waits for others, the one that does not."""
+    """Sample the most informative thread of a process. Return None if the process has exited.
+
+    That is a thread that waits for a disk, or else the main thread. If the main thread only waits for other threads and
+    just one of those is active, it is that one.
+    """
     fields = stat(pid)
     if not fields:
         return None
@@ -171,7 +182,7 @@ def _of_task(pid: int, task: int, state: str) -> ThreadSample:
     ran, waited = (int(times[0]), int(times[1])) if len(times) > 1 else (0, 0)
     if len(call) < 7 or call[0].startswith(
         "-"
-    ):  # "running", or it waits outside of a call: for a page of memory, or because it is stopped
+    ):  # The task is "running", or waits outside a system call: for a memory page, or because it is stopped.
         return ThreadSample(task, state, "", (), ran, waited)
     return ThreadSample(
         task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(each, 16) for each in call[1:7]), ran, waited
@@ -179,7 +190,7 @@ def _of_task(pid: int, task: int, state: str) -> ThreadSample:
 
 
 def stack(pid: int, task: int) -> list[str]:
-    """Functions of the kernel in which it waits, the innermost first."""
+    """Return the kernel functions in which a thread is waiting, innermost first."""
     lines = text(f"/proc/{pid}/task/{task}/stack").splitlines()[:FUNCTIONS_MAX]
     return [line.partition("] ")[2].partition("+")[0] for line in lines]
 
@@ -195,7 +206,7 @@ def children(pid: int) -> list[int]:
 
 
 def tree(first: list[int], most: int = CHILDREN_MAX) -> list[int]:
-    """These processes and all below them: those further up come first."""
+    """Return these processes and all their descendants, breadth first."""
     found = list(dict.fromkeys(first))[:most]
     for pid in found:
         found += [each for each in children(pid) if each not in found][: most - len(found)]
@@ -203,7 +214,7 @@ def tree(first: list[int], most: int = CHILDREN_MAX) -> list[int]:
 
 
 def memory(pid: int, at: int, size: int) -> bytes:
-    """Read a process's memory, as much of the range as there is."""
+    """Read a range of a process's memory, or as much of the range as exists."""
 
     def read() -> bytes:
         found = b""

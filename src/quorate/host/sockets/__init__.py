@@ -1,4 +1,4 @@
-"""Unix sockets for the processes of one node."""
+"""Helpers for the Unix sockets that connect the processes of one node."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ from . import credentials
 
 
 def listen(path: Path, mode: int = 0o600, backlog: int = 4) -> socket.socket:
-    """A non-blocking listener that only the given mode may connect to. One left by a former run is replaced."""
+    """Return a non-blocking listening socket with the given file mode. A socket file left by an earlier run is
+    replaced.
+    """
     path.unlink(missing_ok=True)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     former = os.umask(0o777 & ~mode)
@@ -25,8 +27,11 @@ def listen(path: Path, mode: int = 0o600, backlog: int = 4) -> socket.socket:
 
 
 def listen_for_group(path: Path, backlog: int) -> socket.socket:
-    """Listen as `listen` does, for root, and for members of haclient where there is such a group and this process may say so. Others are
-    kept out by the file's rights already: each connection costs who accepts it a turn."""
+    """Listen like `listen`, for root and also for the group haclient if it exists and this process runs as root.
+
+    The file permissions keep all other users out, because each connection costs the accepting process an iteration of
+    its event loop.
+    """
     listener = listen(path, 0o600, backlog)
     shared_with = credentials.group_id(credentials.GROUP)
     if shared_with is not None and os.geteuid() == 0:
@@ -36,7 +41,7 @@ def listen_for_group(path: Path, backlog: int) -> socket.socket:
 
 
 def connect(path: Path) -> socket.socket:
-    """A non-blocking connection. Raises OSError."""
+    """Return a non-blocking connection to a socket. Raises OSError."""
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:
         connection.connect(str(path))

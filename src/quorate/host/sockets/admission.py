@@ -1,4 +1,4 @@
-"""Applies the authorization table to connections: which role the peer has, and whether there is room for it."""
+"""Apply the authorization table to connections: determine the peer's role, and enforce the connection limits."""
 
 from __future__ import annotations
 
@@ -34,16 +34,21 @@ def is_allowed(listener: Listener, connection: socket.socket, request: object) -
 
 
 class ConnectionQuota(Generic[_Connection]):
-    """Counts the connections of a socket by user. Root has a pool of its own, and the other users share one.
+    """Counts the connections of a socket by user. Root has its own pool, and all other users share one.
 
-    When the shared pool is full, the user who has most loses the newest connection, so that no user keeps another out."""
+    When the shared pool is full, the user with the most connections loses the newest one, so that no user can lock
+    another out.
+    """
 
     def __init__(self, limit: Limit) -> None:
         self._limit = limit
-        self._users: dict[_Connection, int] = {}  # the oldest first; root's role is 0
+        # The UID of each connection, oldest first. Root's role is stored as 0.
+        self._users: dict[_Connection, int] = {}
 
     def add(self, connection: _Connection, uid: int) -> _Connection | None:
-        """Count a new connection. Return the one that must be closed for it, which may be itself, or None if there is room."""
+        """Count a new connection. Return the connection to close to stay within the limits, which may be the new one,
+        or None.
+        """
         counts = Counter(self._users.values())
         if counts[uid] >= (self._limit.each if uid else self._limit.root):
             return connection

@@ -1,7 +1,11 @@
-"""TCP connections of this node, as the kernel knows them: who is connected to a port, for how long nothing has come from each, and which
-user has the other end of a connection within this machine.
+"""Query the kernel for this node's TCP connections.
 
-LIO keeps a session until all its requests have ended, and those may wait in a front: only the connection tells that the client has gone.
+It answers who is connected to a port, how long each peer has been silent, and which user owns the other end of a
+connection within this machine.
+
+LIO (the kernel's iSCSI target) keeps a session until all its requests have completed, and those may be queued in a
+volume export. So only the TCP connection shows that the client has gone.
+
 Source: sock_diag(7), linux/inet_diag.h, and `struct tcp_info` of linux/tcp.h.
 """
 
@@ -21,26 +25,27 @@ NLM_F_REQUEST, NLM_F_DUMP, NLMSG_ERROR, NLMSG_DONE = 1, 0x300, 2, 3
 INET_DIAG_INFO = 2
 TCP_ESTABLISHED, TCP_LISTEN = 1, 10
 _HEADER = struct.Struct("=IHHII")
-_REQUEST = struct.Struct("=BBBBI48s")  # inet_diag_req_v2, the socket's identity empty
+# inet_diag_req_v2; the last field is the socket's identity, which is empty for a dump.
+_REQUEST = struct.Struct("=BBBBI48s")
 _ATTRIBUTE = struct.Struct("=HH")
 _MESSAGE_BYTES = 72  # inet_diag_msg
-_IDENTITY = struct.Struct(">HH16s16s12s")  # inet_diag_sockid, the interface left open, any cookie
+_IDENTITY = struct.Struct(">HH16s16s12s")  # inet_diag_sockid; `_ANY` matches any interface and any cookie.
 _ANY = bytes(4) + b"\xff" * 8
-_STATE_AT, _USER_AT = 1, 64  # in inet_diag_msg; the inode follows the user
+_STATE_AT, _USER_AT = 1, 64  # Offsets in inet_diag_msg; the inode follows the user.
 _LAST_RECEIVED_AT = 52  # tcpi_last_data_recv, milliseconds
 _BUFFER_BYTES = 1 << 20
 
 
 class TcpConnection(msgspec.Struct, frozen=True, kw_only=True):
-    """An established TCP connection. `peer`: ADDRESS PORT; `silent_ns`: since data last came from it."""
+    """An established TCP connection."""
 
     port: int
-    peer: str
-    silent_ns: int
+    peer: str  # "ADDRESS PORT"
+    silent_ns: int  # Time since data was last received from the peer.
 
 
 def connections(ports: Collection[int]) -> list[TcpConnection]:
-    """The established TCP connections of these ports of this node. Raises OSError."""
+    """Return the established TCP connections on these local ports. Raises OSError."""
     found: list[TcpConnection] = []
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as diagnosis:
         diagnosis.settimeout(2)
@@ -55,7 +60,9 @@ def connections(ports: Collection[int]) -> list[TcpConnection]:
 
 
 def user_at(end: tuple[str, int], other: tuple[str, int]) -> int | None:
-    """Who owns the socket at this end of a connection within this machine. None: nobody has it open any more. Raises OSError."""
+    """Return the UID that owns the socket at `end` of a connection within this machine, or None if it is no longer
+    open. Raises OSError.
+    """
     family = socket.AF_INET6 if ":" in end[0] else socket.AF_INET
     addresses = [socket.inet_pton(family, address).ljust(16, b"\0") for address, _ in (end, other)]
     identity = _IDENTITY.pack(end[1], other[1], *addresses, _ANY)
@@ -72,7 +79,8 @@ def user_at(end: tuple[str, int], other: tuple[str, int]) -> int | None:
         raise OSError(code, "the kernel does not tell its connections")
     message = data[_HEADER.size :]
     user, inode = struct.unpack_from("=II", message, _USER_AT)
-    return user if inode and message[_STATE_AT] != TCP_LISTEN else None  # without an inode, some kernels say root
+    # Some kernels report root for a socket without an inode.
+    return user if inode and message[_STATE_AT] != TCP_LISTEN else None
 
 
 def _answers(diagnosis: socket.socket) -> Iterator[TcpConnection]:

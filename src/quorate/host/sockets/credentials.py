@@ -1,4 +1,4 @@
-"""Who is at the other end of a Unix socket, as the kernel says it, and the group haclient whose members may connect."""
+"""Get the credentials of a Unix socket's peer from the kernel, and give the group haclient access to sockets."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import socket
 import struct
 from pathlib import Path
 
-GROUP = "haclient"  # its members may ask the cluster
+GROUP = "haclient"  # Members of this group may send requests to the cluster.
 _UCRED = struct.Struct("3i")
 _SO_PEERGROUPS = 59  # asm-generic/socket.h
 _GROUPS_MAX = 65_536  # NGROUPS_MAX, linux/limits.h
@@ -19,7 +19,7 @@ _GROUPS_MOSTLY = 64
 
 
 def peer_of(connection: socket.socket) -> tuple[int, int, int]:
-    """The process id, user and group of the process that connected, or listened."""
+    """Return the PID, UID and GID of the peer, which is the process that connected or listened."""
     raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size)
     process, user, group = _UCRED.unpack(raw)
     return process, user, group
@@ -33,14 +33,15 @@ def group_id(name: str) -> int | None:
 
 
 def is_in_group(connection: socket.socket, primary: int, group: int | None) -> bool:
-    """Whether the peer was in the group when it connected; `primary` is its own group as `peer_of` tells it."""
+    """Return whether the peer was in the group when it connected. `primary` is the peer's primary GID, from `peer_of`."""
     return group is not None and (primary == group or group in groups_of(connection))
 
 
 def groups_of(connection: socket.socket) -> tuple[int, ...]:
-    """Supplementary groups of the peer at the time it connected; none where the kernel does not tell.
+    """Return the supplementary groups that the peer had when it connected, or () if the kernel does not report them.
 
-    Python's own `getsockopt` takes no more than 1,024 bytes, which are 256 groups; a directory service gives users more."""
+    Python's `getsockopt` is limited to 1,024 bytes, which is 256 groups. Users from a directory service can have more.
+    """
     ask = ctypes.CDLL(None, use_errno=True).getsockopt
     room = _GROUPS_MOSTLY
     while room <= _GROUPS_MAX:
@@ -50,19 +51,23 @@ def groups_of(connection: socket.socket) -> tuple[int, ...]:
             return tuple(found[: size.value // 4])
         if ctypes.get_errno() != errno.ERANGE:
             return ()
-        room = max(2 * room, size.value // 4)  # the kernel says how much it takes
+        room = max(2 * room, size.value // 4)  # The kernel reports the size that it needs.
     return ()
 
 
-# Notices the group haclient on a machine where it is made only after a process listens for its members. That needs no restart.
+# The rest of this file detects a haclient group that is created after a process has started to listen, so that no
+# restart is needed.
 
 
-GROUP_FILE = Path("/etc/group")  # a directory service may be slow or silent, and is asked at the start only
+# A directory service may be slow or unresponsive, so it is queried only at startup.
+GROUP_FILE = Path("/etc/group")
 
 
 class LateGroup:
-    """Gives a socket to the group haclient as soon as that exists. `path`: a socket that members may use. `id`: the group's, as soon as it
-    is known."""
+    """Gives the group haclient access to a socket as soon as the group exists.
+
+    `path` is a socket that members may use. `id` is the GID, or None while it is unknown.
+    """
 
     def __init__(self, path: Path, id: int | None) -> None:
         self.id = id
@@ -70,12 +75,14 @@ class LateGroup:
         self._seen = _changed_at()
 
     def look(self) -> None:
-        """Look for the group. Called now and then; it reads the file only when it has changed."""
+        """Check whether the group exists by now. Call this periodically; it reads the group file only when the file has
+        changed.
+        """
         if self.id is not None or (changed := _changed_at()) == self._seen:
             return
         self._seen, self.id = changed, _in_file()
         if self.id is not None and os.geteuid() == 0:
-            with contextlib.suppress(FileNotFoundError):  # the socket is gone with its process
+            with contextlib.suppress(FileNotFoundError):  # The socket was removed when its process exited.
                 os.chown(self._path, -1, self.id)
                 os.chmod(self._path, 0o660)
 

@@ -1,4 +1,4 @@
-"""One question to a process of this node over its socket, for commands that ask once and end."""
+"""Send one request to a process of this node over its Unix socket. This is for commands that ask once and exit."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ from quorate.host import sockets
 
 
 class NotRunning(Exception):
-    """Nobody listens on a socket; the text names the socket and the system's reason."""
+    """No process listens on a socket. The message names the socket and the system's reason."""
 
 
 def exchange(path: Path, question: bytes, *, longest: int, seconds: float) -> bytes | None:
-    """The first frame of the answer; None when the other side ended the connection without one.
+    """Send a request and return the first frame of the reply, or None if the peer closed the connection without one.
 
-    `longest`: bytes of a frame, `seconds`: for each step. Raises NotRunning, OSError (TimeoutError among them), and ValueError
-    for what is no frame."""
+    `max_bytes` limits the size of the frame, and `seconds` is the timeout of each step. Raises NotRunning, OSError
+    (TimeoutError among them), and ValueError for data that is not a valid frame.
+    """
     try:
         connection = sockets.connect(path)
     except OSError as error:

@@ -1,8 +1,9 @@
-"""What is half sent to a local socket: how long it may stay so, and how much of it there may be.
+"""Limit how long partly sent requests may stay on a local socket, and how much memory they may use.
 
-Whoever may connect can begin a request and never end it. `Deadlines` says which connections have let one wait for too long; one that has
-said nothing yet counts as such. `Room` bounds the bytes that the requests of all hold, with less for those who are not trusted, and
-chooses who has to go: the one whose requests hold most, so that nobody is kept out by others.
+Any client that may connect can start a request and never finish it. `Deadlines` finds the connections whose request has
+been incomplete for too long; a connection that has sent nothing yet counts as incomplete. `MemoryBudget` limits the
+bytes that the requests of all connections hold, with a lower limit for untrusted clients. It evicts from the user who
+holds the most, so that no user can lock others out.
 """
 
 from __future__ import annotations
@@ -18,33 +19,38 @@ PATIENCE_NS = 30 * SECOND
 
 
 class Deadlines:
-    """The deadlines for half-sent requests, by a connection's number. Call `heard` after each read, and once when it begins; a request that
-    is complete starts the time anew."""
+    """The deadlines of partly sent requests, by connection number.
+
+    Call `heard` once when a connection opens, and after each read. Each complete request restarts the timeout.
+    """
 
     def __init__(self, patience_ns: int = PATIENCE_NS) -> None:
         self._patience_ns = patience_ns
-        self._waiting: dict[int, tuple[int, int]] = {}  # frames that were complete, since when the next is not
+        # The number of complete frames, and the time since which the next frame has been incomplete.
+        self._waiting: dict[int, tuple[int, int]] = {}
 
     def heard(self, number: int, reader: FrameReader, now: int) -> None:
+        """Update the deadline of a connection after it has opened or data was read from it."""
         if reader.complete and not reader.held:
             self._waiting.pop(number, None)
         elif self._waiting.get(number, (-1, 0))[0] != reader.complete:
             self._waiting[number] = (reader.complete, now)
 
     def gone(self, number: int) -> None:
+        """Forget a connection that has closed."""
         self._waiting.pop(number, None)
 
     def slept(self, now: int) -> None:
-        """Note that this process stood still: nobody's time has passed."""
+        """Restart all timeouts, because this process was paused and the clients are not to blame for the delay."""
         self._waiting = {number: (complete, now) for number, (complete, _) in self._waiting.items()}
 
     def late(self, now: int) -> list[int]:
-        """Who has to go."""
+        """Return the numbers of the connections that have timed out and must be closed."""
         return [number for number, (_, since) in self._waiting.items() if now - since > self._patience_ns]
 
 
 class Sender(Protocol):
-    """A connection. `uid`: whose it is."""
+    """A connection that sends requests. `uid` is the user at its other end."""
 
     uid: int
     is_trusted: bool
@@ -52,14 +58,14 @@ class Sender(Protocol):
 
     @property
     def held(self) -> int:
-        """Bytes of its requests, half sent or not answered."""
+        """Return the bytes held by its partly sent and unanswered requests."""
 
 
 _Holder = TypeVar("_Holder", bound=Sender)
 
 
 def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable[[_Holder], int]) -> int:
-    """Who has to make room; of several, who asks for it."""
+    """Return the UID whose connections hold the most. A tie goes against the user of `newest`, who is asking for more."""
     by_user: Counter[int] = Counter()
     for each in holders:
         by_user[each.uid] += amount(each)
@@ -67,9 +73,14 @@ def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable
 
 
 class Room(Generic[_Holder]):
-    """Limits the memory that the connections of a socket hold together. `trusted`, `others`: bytes for all who are, and for all who are
-    not. `SMALL` ones are let in without a count, and are bounded by the number of connections. `amount`: what a connection holds, by
-    default of its requests; `first`: by how much of it is chosen who goes."""
+    """Limits the memory that the connections of a socket hold together.
+
+    `trusted` and `others` are the limits in bytes for all trusted and for all untrusted connections. A connection that
+    holds at most `SMALL` bytes is admitted unchecked; the connection limit bounds the total of those.
+
+    `amount` returns the bytes that a connection holds, by default those of its requests. `eviction_key` returns the
+    part of that amount that decides which connection is evicted.
+    """
 
     SMALL = 64 * 1024
 
@@ -84,8 +95,12 @@ class Room(Generic[_Holder]):
         self._amount, self._first = amount, first
 
     def to_go(self, holders: Iterable[_Holder], newest: _Holder) -> _Holder | None:
-        """The connection that has to go after `newest` has got more; None while there is room. Of the half-sent requests, the largest of
-        the user who holds most; without any, the newest, or of another user the one that holds most."""
+        """Return the connection to close now that `newest` has grown, or None if the limit is not exceeded.
+
+        It is the connection with the largest partly sent request of the user who holds the most. If that user has no
+        partly sent request, it is `newest` if `newest` belongs to that user, and otherwise that user's largest
+        connection.
+        """
         if self._amount(newest) <= self.SMALL:
             return None
         alike = [each for each in holders if each.is_trusted == newest.is_trusted]

@@ -1,1 +1,3 @@
-"""`quorate updater`: on each node it installs and reboots for `quorate update`, and lets other reboots wait for their turn."""
+"""`quorate updater`, the per-node service that installs packages and reboots for `quorate update`, and makes other
+reboots wait their turn.
+"""

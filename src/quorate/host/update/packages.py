@@ -1,7 +1,8 @@
-"""The package managers, as they behave when nobody is there: apt, dnf, zypper, and a program of the user's.
+"""Run package managers unattended for the updater: apt, dnf, zypper, or a program that the user supplies.
 
-Each says what is new (`survey`), downloads just these versions (`fetch`), and installs them (`install`). None removes a package, and none
-replaces a configuration file that somebody has changed. Every method raises `TaskFailed`.
+Each one lists the available updates (`survey`), downloads exactly those versions (`fetch`), and installs them
+(`install`). None removes a package or replaces a configuration file that was changed locally. Every method raises
+`TaskFailed`.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ from quorate.model import python
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package, Survey
 
-# The programs that an updater runs: without a terminal, in English, and with all that they print in one log.
+# The updater runs programs without a terminal and in English, and writes all their output to one log.
 
 
-LOG_BYTES_MAX = 8 * 1024 * 1024  # then it becomes the one old log
+LOG_BYTES_MAX = 8 * 1024 * 1024  # Beyond this size the log is rotated; one old log is kept.
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 LINES_TOLD = 3
 _NOBODY_THERE = {
@@ -44,22 +45,27 @@ _COMPLAINTS = ("E: ", "Err:", "dpkg: error", "Error", "error:", "Problem")
 
 
 class TaskFailed(Exception):
-    """A task cannot be done; one sentence, with the remedy where there is one."""
+    """An update task failed. The message is one sentence, with the remedy if there is one."""
 
 
 class ProgramEnded(msgspec.Struct, frozen=True, kw_only=True):
+    """The exit code and output of a program."""
+
     code: int
     output: str
 
     @property
     def complaint(self) -> str:
-        """The lines that say most likely what is wrong."""
+        """Return the lines of the output that most likely describe the error."""
         lines = [line.strip() for line in self.output.splitlines() if line.strip()]
         return "; ".join([line for line in lines if line.startswith(_COMPLAINTS)][:LINES_TOLD] or lines[-LINES_TOLD:])
 
 
 class UpdatePrograms:
-    """Runs the programs of an update, and logs their output. `seconds`: after which a program is ended. `variables`: for all of them."""
+    """Runs the programs of an update and logs their output.
+
+    `seconds` is the time after which a program is killed. `variables` are added to the environment of every program.
+    """
 
     def __init__(self, log: Path, seconds: float, variables: dict[str, str] | None = None) -> None:
         self.log = log
@@ -69,7 +75,9 @@ class UpdatePrograms:
     def must(
         self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False
     ) -> ProgramEnded:
-        """Run a program that must succeed. Raises TaskFailed that begins with `what` when it ends with another code."""
+        """Run a program that must succeed. Raises TaskFailed, with a message that begins with `failure_text`, for any
+        other exit code.
+        """
         ended = self.run(words, is_endless=is_endless)
         if ended.code not in good:
             said = f": {ended.complaint}" if ended.complaint else ""
@@ -77,8 +85,11 @@ class UpdatePrograms:
         return ended
 
     def run(self, words: Sequence[str], *, is_endless: bool = False) -> ProgramEnded:
-        """Run a program. `is_endless`: it is never ended, because a package manager that is killed leaves more harm than one that hangs.
-        Output goes to a file, for a daemon that a package starts would hold a pipe open. Raises TaskFailed."""
+        """Run a program and return its result. Raises TaskFailed.
+
+        With `no_timeout` it is never killed, because a killed package manager does more harm than one that hangs. The
+        output goes to a file, because a daemon that a package starts would hold a pipe open.
+        """
         if words[0] != sys.executable:
             _require_trusted(words)
         try:
@@ -104,6 +115,7 @@ class UpdatePrograms:
 
     @staticmethod
     def _awaited(process: subprocess.Popen[bytes], seconds: float | None) -> int | None:
+        """Return the exit code of a process, or kill its process group after `seconds` and return None."""
         try:
             return process.wait(seconds)
         except subprocess.TimeoutExpired:
@@ -112,7 +124,9 @@ class UpdatePrograms:
             return None
 
     def _keep(self, text: str) -> None:
-        """Append to the log. Raises TaskFailed: without room for this, nothing should be installed either."""
+        """Append text to the log. Raises TaskFailed, because nothing should be installed if there is no space even for
+        this.
+        """
         try:
             if self.log.exists() and self.log.stat().st_size > LOG_BYTES_MAX:
                 self.log.replace(self.log.with_suffix(".old"))
@@ -122,8 +136,8 @@ class UpdatePrograms:
             raise TaskFailed(f"{self.log} cannot be written: {error.strerror}") from None
 
 
-LOCK_SECONDS = 600  # another package manager is waited for, when the node is empty already
-FIRST_LOCK_SECONDS = 30  # and for the plan
+LOCK_SECONDS = 600  # How long to wait for another package manager's lock once the node has been drained.
+FIRST_LOCK_SECONDS = 30  # The same wait while the update is being planned.
 _NO_SOURCE = "a package source does not answer"
 _NOT_FETCHED = "the packages cannot be downloaded"
 _NOT_INSTALLED = "a package cannot be installed"
@@ -132,18 +146,25 @@ _NO_DATABASE = "the package database is locked or broken"
 
 
 class Manager(Protocol):
+    """The operations that the updater needs of a package manager."""
+
     def survey(self) -> Survey: ...
     def fetch(self, packages: Sequence[Package]) -> None: ...
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        """Install packages, and return notes for people. It completes what was interrupted, and may be repeated."""
+        """Install packages and return notes for the user. This completes an interrupted installation, and may be
+        repeated.
+        """
 
     def wants_reboot(self) -> bool: ...
 
 
 def manager_of(programs: UpdatePrograms, own: Sequence[str] = ()) -> Manager:
-    """The package manager of this machine. `own`: the user's program. Each system has the managers of the others, too, for building
-    images."""
+    """Return the package manager of this machine, or the user's program if `custom_argv` is given.
+
+    A distribution may also ship the package managers of others, for building images, so the order of the checks
+    matters.
+    """
     if own:
         return Own(programs, own)
     if shutil.which("apt-get") and shutil.which("dpkg") and programs.run(["dpkg", "--status", "dpkg"]).code == 0:
@@ -170,7 +191,11 @@ class Apt:
         self._programs = programs
 
     def survey(self) -> Survey:
-        """A dry run succeeds with a held lock and after an interruption, and `update` without any source: each is asked by itself."""
+        """Return the available updates.
+
+        A dry run succeeds even if the lock is held or an installation was interrupted, and `update` succeeds even if no
+        source answers. So each of these conditions is checked separately.
+        """
         must = self._programs.must
         if self._programs.run(["dpkg", "--audit"]).output.strip():
             raise TaskFailed(
@@ -195,7 +220,7 @@ class Apt:
         ):
             told = self._programs.run(
                 ["dpkg", *_OLD_FILES, "--configure", "-a"], is_endless=True
-            ).output  # apt says what is left
+            ).output  # If this fails, apt reports what is left.
         if packages:
             told += self._programs.must(_NOT_INSTALLED, self._install(packages), is_endless=True).output
         changed = dict.fromkeys(_CHANGED_FILE.findall(told))
@@ -203,7 +228,9 @@ class Apt:
 
     @staticmethod
     def _install(packages: Sequence[Package], *more: str) -> list[str]:
-        """The command that installs packages. New packages come as dependencies, so that apt may remove them again."""
+        """Return the command that installs packages. New packages are pulled in as dependencies, so that apt may remove
+        them again.
+        """
         options = [
             f"DPkg::Lock::Timeout={LOCK_SECONDS}",
             "Dpkg::Use-Pty=0",
@@ -214,7 +241,7 @@ class Apt:
         return ["apt-get", "-q", "--yes", "--no-remove", "--only-upgrade", *given, *more, "install", "--", *named]
 
     def wants_reboot(self) -> bool:
-        return False  # its packages write a file
+        return False  # Debian packages request a reboot by writing a file.
 
 
 _DNF_LINE = lazy_pattern(r"(?m)^new (\S+) (\S+)$")
@@ -241,7 +268,7 @@ class Dnf:
             self._programs.must(_NOT_FETCHED, ["dnf", "-y", "upgrade", "--downloadonly", *self._named(packages)])
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        """Install the packages. dnf ends with 0 when a script of a package fails after its files are in place."""
+        """Install the packages. dnf exits with 0 even if a package's script fails after its files are in place."""
         if not packages:
             return ()
         told = self._programs.must(
@@ -258,7 +285,9 @@ class Dnf:
         ]
 
     def wants_reboot(self) -> bool:
-        """Whether dnf asks for a reboot. Without its plug-in dnf ends with 1, too."""
+        """Return whether dnf asks for a reboot. The output is checked too, because dnf also exits with 1 if the plug-in
+        is missing.
+        """
         ended = self._programs.run(["dnf", "needs-restarting", "-r"])
         return ended.code == 1 and "Reboot is required" in ended.output
 
@@ -267,6 +296,7 @@ _RPM_NEW = lazy_pattern(r"warning: (\S+) created as (\S+\.rpmnew)")
 
 
 def _kept_by_rpm(told: str) -> tuple[str, ...]:
+    """Return a note for each changed configuration file that rpm kept."""
     return tuple(
         f"{path} is kept as it was; the package's is {new}" for path, new in dict.fromkeys(_RPM_NEW.findall(told))
     )
@@ -278,7 +308,8 @@ _ZYPPER_VALUE = lazy_pattern(r'(?<![\w-])([\w-]++)="([^"]*)"')
 _ZYPPER_REBOOT, _ZYPPER_AGAIN = (
     102,
     103,
-)  # 106: a source was left out; 107: a script failed, though the package counts as installed
+    # Other codes are failures. 106: a source was skipped. 107: a script failed, although the package counts as installed.
+)
 
 
 class Zypper:
@@ -306,7 +337,7 @@ class Zypper:
         words = self._install(packages)
         ended = self._programs.must(_NOT_INSTALLED, words, good=(0, _ZYPPER_REBOOT, _ZYPPER_AGAIN), is_endless=True)
         told = ended.output
-        if ended.code == _ZYPPER_AGAIN:  # it has updated itself
+        if ended.code == _ZYPPER_AGAIN:  # zypper has updated itself and must run again.
             told += self._programs.must(_NOT_INSTALLED, words, good=(0, _ZYPPER_REBOOT), is_endless=True).output
         return _kept_by_rpm(told)
 
@@ -320,8 +351,9 @@ class Zypper:
 
 
 class Own:
-    """The user's own program in place of a package manager. It is only run to install: a script that knows no dry run must not be asked for
-    one."""
+    """The user's own program in place of a package manager. It is run only to install, because a script may not support
+    a dry run.
+    """
 
     def __init__(self, programs: UpdatePrograms, words: Sequence[str]) -> None:
         self._programs, self._words = programs, words
@@ -342,7 +374,7 @@ class Own:
 
 
 def require_program(words: Sequence[str]) -> None:
-    """Check that root can run this command of the user, before the node leaves the cluster. Raises TaskFailed."""
+    """Check that root can run the user's command, before the node leaves the cluster. Raises TaskFailed."""
     if shutil.which(words[0]) is None:
         raise TaskFailed(f"{words[0]} is missing, or is not executable; copy it to every node")
     _require_trusted(words)

@@ -1,6 +1,7 @@
-"""Reboots after updates: whether this machine needs one, which kernel is to run after it, and the lock that makes it wait for its turn.
+"""Reboots after updates: whether this machine needs one, which kernel should run afterwards, and the lock that makes a
+reboot wait its turn.
 
-No single source knows whether one is needed, so all are asked.
+No single source knows whether a reboot is needed, so all of them are consulted.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ if TYPE_CHECKING:
 
 
 ROOT = Path("/")
-FILES = ("run/reboot-required", "run/reboot-needed")  # Debian's and SUSE's
+# The files by which packages request a reboot, on Debian and on SUSE.
+FILES = ("run/reboot-required", "run/reboot-needed")
 _KERNEL = lazy_pattern(r"linux-image-.*|kernel(-core|-default|-uek)?\.\w+")
 _OLD_KERNEL = lazy_pattern(r"(?m)^NEEDRESTART-KSTA: [23]$")
 
@@ -34,7 +36,7 @@ def is_asked_for() -> bool:
 
 
 def needed(programs: UpdatePrograms) -> str:
-    """Why a reboot is needed; "" when none is. Raises Trouble."""
+    """Return why a reboot is needed, or "" if none is. Raises TaskFailed."""
     if kernel := newer_kernel():
         return f"the kernel {kernel} is installed, and {running_kernel()} runs"
     if is_asked_for():
@@ -45,7 +47,9 @@ def needed(programs: UpdatePrograms) -> str:
 
 
 def expected(packages: Sequence[Package]) -> str:
-    """Why these will need one. Other packages may ask for it while they are installed."""
+    """Return why installing these packages will need a reboot, or "". Other packages may still request one during their
+    installation.
+    """
     return "a new kernel" if any(_KERNEL.fullmatch(each.name) for each in packages) else ""
 
 
@@ -54,7 +58,7 @@ def running_kernel() -> str:
 
 
 def newer_kernel() -> str:
-    """The newest of the same flavour as the one that runs, if that is another one."""
+    """Return the newest installed kernel of the running kernel's flavour, or "" if that one is already running."""
     running = running_kernel()
     installed = [path.name.removeprefix("vmlinuz-") for path in (ROOT / "boot").glob("vmlinuz-*")]
     newest = max((name for name in installed if _flavour(name) == _flavour(running)), key=_numbers, default=running)
@@ -66,14 +70,18 @@ def _flavour(release: str) -> list[str]:
 
 
 def _numbers(release: str) -> tuple[list[int], ...]:
-    """The numbers of a kernel release, for comparing. Of `5.14.0-427.13.1.el9_4.x86_64` first those before the letters: a later build may
-    have more of them."""
+    """Return the numbers of a kernel release as a sort key.
+
+    They are grouped at the letters, because a later build may have more numbers before the letters, as in
+    `5.14.0-427.13.1.el9_4.x86_64`.
+    """
     return tuple([int(number) for number in re.findall(r"\d+", part)] for part in re.split(r"[a-z]+", release))
 
 
-# A lock of systemd-logind that delays the end of the machine, so that a reboot after an automatic update can wait for its turn.
-# The lock is of the kind `delay`: root passes through one that blocks. logind waits for `InhibitDelayMaxSec` at most. Only a reboot that
-# a package has asked for waits. A power-off never does: there may be a battery that runs out. Source: org.freedesktop.login1(5).
+# The rest of this file holds a systemd-logind inhibitor lock, so that a reboot after an automatic update can wait its
+# turn. The lock's mode is `delay`, because root overrides a `block` lock. logind waits at most `InhibitDelayMaxSec`.
+# Only a reboot that a package has requested waits. A power-off never does, because a battery may be running out.
+# Source: org.freedesktop.login1(5).
 
 
 SYSTEMD = Path("/run/systemd/system")
@@ -85,15 +93,16 @@ _FOR_GOOD = ("poweroff", "halt")
 
 
 class Inhibitor:
-    """Holds logind's lock that delays a reboot. `is_waiting`: a reboot is held up, until `release`. `tell` hears why there is no lock,
-    once."""
+    """Holds the logind lock that delays a reboot. `report` is called with the reason if the lock cannot be taken, once
+    per reason.
+    """
 
     def __init__(self, tell: Callable[[str], None]) -> None:
         self._tell = tell
         self._told = ""
         self._descriptor: int | None = None
         self._guard = threading.Lock()
-        self.is_waiting = False
+        self.is_waiting = False  # A reboot is being delayed until `release` is called.
 
     def begin(self) -> None:
         if SYSTEMD.is_dir():
@@ -120,7 +129,9 @@ class Inhibitor:
             await asyncio.sleep(AGAIN_SECONDS)
 
     async def _hold(self) -> None:
-        """Hold the lock until the bus ends. A shutdown that has failed is told with False: then the lock is taken again."""
+        """Hold the lock until the bus disconnects. logind signals a failed shutdown with False; the lock is then taken
+        again.
+        """
         from dbus_fast import BusType
         from dbus_fast.aio import MessageBus
 
@@ -159,7 +170,9 @@ class Inhibitor:
 
 
 async def _is_to_wait(bus: MessageBus) -> bool:
-    """Whether the shutdown that begins has to wait. logind before version 251 names only a shutdown that was scheduled."""
+    """Return whether the shutdown that is starting has to wait. Before version 251, logind names only a shutdown that
+    was scheduled.
+    """
     if not is_asked_for():
         return False
     answer = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")

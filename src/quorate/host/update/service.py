@@ -1,10 +1,10 @@
-"""`quorate updater`: asks the cluster for this node's order, does it, and tells what came of it.
+"""`quorate updater`: ask the cluster for this node's next update task, execute it, and report the result.
 
-It is a unit of its own, because it stops and starts the cluster's, and holds the lock against reboots while `quorate reload` replaces all
-other processes. It asks by the same socket as any command, so it is the same on a member and on a remote node. What is decided is in
-`core/update/updater`.
+The updater is a separate systemd unit, because it stops and starts the cluster's unit, and because it holds the reboot
+lock while `quorate reload` replaces all other processes. It uses the same socket as any command, so it works the same
+on a cluster node and on a remote node. The decisions are made in `core/update/updater`.
 
-Exit codes: 0 it was told to end; 1 its directory cannot be used; 78 the configuration.
+Exit codes: 0 if it was asked to stop, 1 if its directory cannot be used, 78 for a configuration error.
 """
 
 from __future__ import annotations
@@ -45,18 +45,20 @@ from . import reboots
 from .packages import TaskFailed, UpdatePrograms, manager_of, require_program
 from .reboots import Inhibitor
 
-# What an updater's tasks are on a real machine (`core/update/updater`).
+# The tasks of `core/update/updater`, implemented for a real machine.
 
 
 MIB = 1024 * 1024
-ROOM = {"/": 256 * MIB, "/usr": 256 * MIB, "/var": 256 * MIB}  # that must be free after the download
+ROOM = {"/": 256 * MIB, "/usr": 256 * MIB, "/var": 256 * MIB}  # Bytes that must be free after the download.
 ROOM_FOR_A_KERNEL = {"/boot": 128 * MIB}
-REBOOT_SECONDS = 600  # until systemd ends this program
+REBOOT_SECONDS = 600  # How long to wait for systemd to stop this program in a reboot.
 
 
 class Tasks:
-    """Carries out the updater's tasks on this machine. `unit`: of the cluster's program on this machine. `before_reboot`: lets go of what
-    makes reboots wait."""
+    """Executes the updater's tasks on this machine.
+
+    `unit` is the systemd unit of the cluster software. `before_reboot` releases the lock that delays reboots.
+    """
 
     def __init__(
         self, node: str, unit: str, log: Path, variables: dict[str, str], before_reboot: Callable[[], None]
@@ -66,7 +68,7 @@ class Tasks:
         self._before_reboot = before_reboot
 
     def do(self, task: Task, job: UpdateJob) -> TaskResult:
-        """Carry out a task. It takes long, so it is for a thread."""
+        """Execute a task. This can take long, so call it in a thread."""
         try:
             return (
                 self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or TaskResult()
@@ -135,7 +137,7 @@ class Tasks:
 
 
 def require_room(*, has_kernel: bool) -> None:
-    """Check that the disks have room for an update. Raises TaskFailed."""
+    """Check that the file systems have enough free space for an update. Raises TaskFailed."""
     for place, needed in {**ROOM, **(ROOM_FOR_A_KERNEL if has_kernel else {})}.items():
         if Path(place).is_dir() and (free := shutil.disk_usage(place).free) < needed:
             raise TaskFailed(
@@ -146,21 +148,25 @@ def require_room(*, has_kernel: bool) -> None:
 REMOTE_KEY, REMOTE_RUN, REMOTE_STATE = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
 LOOK_SECONDS, IDLE_LOOK_SECONDS = 0.5, 3.0
 ANSWER_SECONDS = 20.0
-ALONE_NS = 60 * SECOND  # for so long a reboot waits for a cluster that can give no turn
+ALONE_NS = 60 * SECOND  # How long a reboot waits for a cluster that cannot grant it a turn.
 
 
 class Home(msgspec.Struct, frozen=True, kw_only=True):
-    """Where this updater is. `source`: the file that says so."""
+    """The name, systemd unit and directories of the node on which this updater runs."""
 
     node: str
     unit: str
     run: Path
     state: Path
-    source: Path
+    source: Path  # The configuration or key file that this information comes from.
     log_file: str = ""
 
 
 class UpdaterService:
+    """The main loop of the updater. It polls the cluster, runs one task at a time in a thread, and saves its progress
+    on disk.
+    """
+
     def __init__(self, home: Home, log: Log) -> None:
         self._home, self._log = home, log
         self._file = home.state / "job.json"
@@ -173,15 +179,17 @@ class UpdaterService:
         }
         self._tasks = Tasks(home.node, home.unit, home.state / "output.log", variables, self._inhibitor.release)
         self._news: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
-        self._task: Task | None = None  # under way
+        self._task: Task | None = None  # The task in flight.
         self._is_ending = False
-        self._has_told = True  # a former run may have
+        self._has_told = True  # An earlier run may have set the node attribute.
         self._stood_at = clock.now()
         self._files = self._marks()
 
     def serve(self) -> bool:
-        """Serve until the updater is told to end; True: it is to begin anew, because its program or its settings are others. An
-        installation is never left in the middle."""
+        """Serve until asked to stop. An installation is never interrupted.
+
+        Return True if the updater must restart because its program or its settings have changed.
+        """
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._asked_to_end)
         self._inhibitor.begin()
@@ -208,6 +216,7 @@ class UpdaterService:
         self._news.put(None)
 
     def _wait(self, seen: ClusterWord | None) -> None:
+        """Wait for one poll interval, or until the running task finishes, and process its result."""
         run = seen.updates.run if seen is not None else None
         rests = run is None or run.step in AT_REST or (run.step is UpdateStep.WAITING and not run.has_begun)
         is_idle = rests and not self._inhibitor.is_waiting
@@ -223,7 +232,9 @@ class UpdaterService:
             self._keep()
 
     def _begin(self, task: Task | None) -> None:
-        """What cannot be noted on the disk is not begun, but for the way back into the cluster."""
+        """Save the job and start the task, if there is one. If the job cannot be saved, only rejoining the cluster is
+        allowed to start.
+        """
         problem = self._keep()
         if task is None:
             return
@@ -237,7 +248,8 @@ class UpdaterService:
     def _work(self, task: Task, job: UpdateJob) -> None:
         try:
             self._news.put(self._tasks.do(task, job))
-        except Exception as error:  # of ours: the node must still find its way back, and the run must hear of it
+        # A bug in quorate. The node must still rejoin, and the update run must learn of the failure.
+        except Exception as error:
             self._news.put(TaskResult(problem=f"an error in quorate: {error!r}"))
 
     def _read(self) -> UpdateJob:
@@ -250,7 +262,7 @@ class UpdaterService:
             return UpdateJob()
 
     def _keep(self) -> str:
-        """Why it has failed; "" when it has not."""
+        """Save the job if it has changed. Return the error message, or "" on success."""
         job = self._updater.job
         if job != self._kept and job.key:
             try:
@@ -261,7 +273,10 @@ class UpdaterService:
         return ""
 
     def _marks(self) -> tuple[int, ...]:
-        """A file that is missing for a moment, while a package replaces it, counts as unchanged."""
+        """Return the change times of this program and of its configuration.
+
+        A file that is briefly missing while a package replaces it counts as unchanged.
+        """
         try:
             installed = Path(_build.installed_directory(), "__init__.py")
             return tuple(path.stat().st_ctime_ns for path in (installed, self._home.source))
@@ -269,6 +284,9 @@ class UpdaterService:
             return getattr(self, "_files", ())
 
     def _let_reboot(self, seen: ClusterWord | None, status: protocol.StatusReply | None) -> None:
+        """Release a delayed reboot if it is this node's turn, if the node is not in the cluster, or if the cluster
+        cannot grant a turn for too long.
+        """
         now, is_waiting = clock.now(), self._inhibitor.is_waiting
         if not is_waiting or self._task is Task.INSTALL or (seen is not None and seen.stands):
             self._stood_at = now
@@ -283,7 +301,9 @@ class UpdaterService:
         self._updater.wants_reboot = self._inhibitor.is_waiting
 
     def _tell(self, seen: ClusterWord) -> None:
-        """Set the updater's attribute whenever the cluster has not got it: attributes go with a node that leaves."""
+        """Set the updater's node attribute whenever the cluster lacks the current value. A node loses its attributes
+        when it leaves.
+        """
         word, node = self._updater.word(seen), self._home.node
         if word is None and not self._has_told:
             return
@@ -299,7 +319,9 @@ class UpdaterService:
         self._ask(protocol.AttributeSet(serial=1, request=request, name=WORD, value=text, node=node, private=True))
 
     def _ask(self, request: protocol.Request) -> protocol.Answer | None:
-        """Ask the manager. None while the cluster does not run here, as in the middle of each update."""
+        """Send a request to the manager. Return None while the cluster is not running here, as in the middle of every
+        update.
+        """
         try:
             return ask(self._home.run / "manager.sock", request, ANSWER_SECONDS)
         except (NotRunning, OSError, msgspec.MsgspecError):

@@ -1,5 +1,9 @@
-"""The process that keeps the fronts of this node (`core/volume_export`), and what it does to the kernel for them.
+"""The holder process of this node's volume exports, and its operations on the kernel.
 
-`requests` has what agents send. `system` has files and commands, which tests replace; it uses `mapper` and `discovery`. `device`, `export`
-and `borrowing` have one part of the kernel each. `operations` has the steps of a front, `front` drives them, and `keeper` is the process.
+A volume export (a "front" in device, agent and command names) is the device between a volume and its iSCSI targets.
+`core/volume_export` makes the decisions.
+
+`requests` defines what agents send. `system` accesses files and runs commands, and is replaced in tests; it uses
+`mapper` and `discovery`. `device`, `export` and `borrowing` each handle one part of the kernel. `operations` implements
+the steps of an export, `front` drives them, and `keeper` is the process itself.
 """

@@ -1,13 +1,16 @@
-"""The initiator's side of a front: the volume that the other controller lends.
+"""The iSCSI initiator of a volume export: access to a volume that the other storage controller owns.
 
-The session gives up soon: what it cannot send goes back to the front, which waits or sends it to the volume itself. iscsid would log in
-again by itself, but a lending that was taken back has no name any more.
+The owner "lends" the volume through a private target, and this controller "borrows" it by logging in.
 
-Clients may wait for a login, and each command of iscsiadm takes long on a busy controller. So a record is made before anybody waits, and
-what iscsiadm has written then is the pattern for those that are needed.
+The session gives up quickly. I/O that it cannot send returns to the export device, which queues it or sends it to the
+local volume. iscsid would log in again by itself, but the target name of a revoked lending no longer exists.
 
-A login does not look for the disk; `attach` does, when requests are to go there. The kernel reads each new disk, and the next owner holds
-this read until it is promoted. Meanwhile the session could not be ended, and a stop of this front, which comes first, would fail.
+Clients may be waiting for a login, and each iscsiadm command is slow on a busy controller. So a node record is created
+before any client waits, and the file that iscsiadm writes serves as the template for the records needed later.
+
+A login does not scan for the disk; `attach` does, once I/O is to be sent there. The kernel reads every new disk, and
+the next owner holds that read until it is promoted. Meanwhile the session could not be closed, so a stop of this
+export, which comes first, would fail.
 """
 
 from __future__ import annotations
@@ -20,12 +23,15 @@ from .system import StepFailed, System
 PROBE_SECONDS = 0.3
 FIND_SECONDS = 4.0
 DISK_SECONDS = 5.0
-INTERFACE = "quorate-fronts"  # iscsiadm's record of the name under which this controller borrows; no network card
+# The iscsiadm iface record that holds this controller's initiator name. It is not a NIC.
+INTERFACE = "quorate-fronts"
 SESSIONS = "/sys/class/iscsi_session"
 HOSTS = "/sys/class/scsi_host"
-RECORDS = ("/etc/iscsi/nodes", "/var/lib/iscsi/nodes")  # where distributions let iscsiadm keep its records
+# The directories in which distributions keep iscsiadm's node records.
+RECORDS = ("/etc/iscsi/nodes", "/var/lib/iscsi/nodes")
 SETTINGS = {
-    "node.startup": "manual",  # some distributions log in to all that they know at boot, and this name is gone by then
+    # Some distributions log in to all known targets at boot, when this name no longer exists.
+    "node.startup": "manual",
     "node.session.scan": "manual",
     "node.session.timeo.replacement_timeout": 1,
     "node.conn[0].timeo.noop_out_interval": 1,
@@ -37,15 +43,19 @@ SETTINGS = {
 
 
 class Borrowing:
+    """Finds, logs in to and attaches the volume that another controller lends to this node."""
+
     def __init__(self, system: System, volume: Volume, node: str) -> None:
         self._system, self._volume, self._node = system, volume, node
         self._found = ""
         self._patterns: dict[
             str, tuple[str, str]
-        ] = {}  # owner -> a record's file and text, with NAME for that of the target
+        ] = {}  # For each owner, the path and text of a node record, with NAME in place of the target name.
 
     def find(self, owner: str) -> None:
-        """Find the target by which `owner` lends the volume. Raises StepFailed when it lends none. Quick also where it is dead."""
+        """Find the target through which `owner` lends the volume. Raises StepFailed if there is none. This is quick
+        even if the owner is dead.
+        """
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")
         self._found = ""
@@ -57,24 +67,24 @@ class Borrowing:
         begin = self._volume.lending_of(owner)
         names = sorted(
             name for name in told if name.startswith(begin) and name.removeprefix(begin).isalnum()
-        )  # files are called so
+        )  # The name is used as a file name.
         if not names:
             raise StepFailed(f"{owner} does not lend {self._volume.name}")
         self._found = names[-1]
 
     def _introduce(self) -> None:
-        """Set this controller's name as an initiator. The lender lets in only whom it knows by name."""
+        """Set this controller's initiator name. The lender admits only initiators that it knows by name."""
         record = ("iscsiadm", "-m", "iface", "-I", INTERFACE)
         try:
             self._system.run(*record)
-        except StepFailed:  # there is none yet
+        except StepFailed:  # The record does not exist yet.
             self._system.run(*record, "-o", "new")
         self._system.run(
             *record, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.borrower_of(self._node)
         )
 
     def prepare(self) -> None:
-        """Make the patterns of records for a later login at any of the others. Raises StepFailed."""
+        """Create the record templates for a later login to any other controller. Raises StepFailed."""
         for owner in self._volume.nodes:
             if owner != self._node and owner not in self._patterns:
                 name = self._volume.lending_of(owner, "pattern")
@@ -99,11 +109,13 @@ class Borrowing:
         try:
             self._system.run(*self._record(owner, self._found), "--login")
         except StepFailed:
-            self._patterns.pop(owner, None)  # perhaps it is no good
+            self._patterns.pop(owner, None)  # The template may be faulty.
             raise
 
     def attach(self) -> str:
-        """The lent disk, which the kernel looks for if it does not have it yet; "" without a session. Raises StepFailed."""
+        """Return the lent disk, scanning for it if the kernel does not have it yet. Return "" without a session. Raises
+        StepFailed.
+        """
         sessions = self._sessions()
         if not sessions or self.disk():
             return self.disk()
@@ -125,7 +137,7 @@ class Borrowing:
                 self._patterns[owner] = f"{folder}/NAME/{address.strip('[]')},{port}", text.replace(name, "NAME")
 
     def _write_record(self, owner: str) -> bool:
-        """Write the record for a login from its pattern. False: there is no pattern for it."""
+        """Write the node record for a login from its template. Return False if there is no template."""
         if owner not in self._patterns:
             return False
         path, text = (each.replace("NAME", self._found) for each in self._patterns[owner])
@@ -134,7 +146,7 @@ class Borrowing:
         return True
 
     def log_out(self) -> None:
-        """End the sessions of this volume, also those that an earlier keeper has left."""
+        """Log out of all sessions of this volume, including those left by an earlier holder process."""
         for name in sorted(set(self._sessions().values())):
             record = ("iscsiadm", "-m", "node", "-T", name, "-I", INTERFACE)
             self._system.run(*record, "--logout")
@@ -142,18 +154,18 @@ class Borrowing:
         self._found = ""
 
     def session(self) -> tuple[str, bool]:
-        """The node whose lending is used, "" none, and whether the session is up."""
+        """Return the node from which the volume is borrowed ("" for none), and whether the session is up."""
         for session, name in self._sessions().items():
             owner = next((node for node in self._volume.nodes if name.startswith(self._volume.lending_of(node))), "")
             return owner, self._system.read(f"{SESSIONS}/{session}/state") == "LOGGED_IN"
         return "", False
 
     def disk(self) -> str:
-        """The lent disk by the kernel's own name (sdX), because links of udev come late on a busy controller."""
+        """Return the kernel name (sdX) of the lent disk. udev's links appear too late on a busy controller."""
         return next((disk for session in self._sessions() if (disk := self._disk_of(session))), "")
 
     def _sessions(self) -> dict[str, str]:
-        """The sessions of this volume's lendings, each with the name of its target."""
+        """Return the sessions that borrow this volume, each with its target name."""
         begin = tuple(self._volume.lending_of(node) for node in self._volume.nodes if node != self._node)
         found = {each: self._system.read(f"{SESSIONS}/{each}/targetname") for each in self._system.list(SESSIONS)}
         return {session: name for session, name in found.items() if begin and name.startswith(begin)}

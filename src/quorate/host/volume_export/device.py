@@ -1,10 +1,10 @@
-"""The device-mapper side of a front: what is behind the device that clients have.
+"""The device-mapper device of a volume export, which decides where the clients' I/O goes.
 
-The target `multipath` in its mode `bio` lies on any block device. Without a path it keeps what it is sent (`queue_if_no_path`), or fails
-it. A table is changed with --noflush, so that what cannot be finished is sent to the next one.
+It uses the `multipath` target in `bio` mode, which works on top of any block device. Without a path, it queues I/O
+(`queue_if_no_path`) or fails it. Tables are changed with --noflush, so that unfinished I/O is sent to the next table.
 
-udev must not read such a device: a worker that reads a held one waits for ever, and with it all who wait for udev. So nothing here waits
-for udev, and a rule keeps it away.
+udev must not read such a device: a worker that reads one that queues I/O blocks for ever, and so does everything that
+waits for udev. So nothing here waits for udev, and a rule keeps it away.
 """
 
 from __future__ import annotations
@@ -16,17 +16,18 @@ from quorate.core.volume_export.interface import Table
 
 from .system import StepFailed, System
 
-SECTORS_AT_FIRST = 2_048  # until a volume is seen: nobody is let in before
+SECTORS_AT_FIRST = 2_048  # The size until a volume has been seen. No client is admitted before that.
 SECTOR_BYTES = 512
 _APART = (
     'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
     'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
 )
-# The device mapper's own rules start dmsetup twice for each event that has a cookie, while clients wait. Nobody waits for such an event of
-# ours, nor for one of a volume that makeRAID changes (its cookie is 4390912: flags alone). A disk without a right to write is left alone.
+# The device mapper's own rules start dmsetup twice for each event that has a cookie, while clients wait. Nothing waits
+# for such an event of an export, nor for one of a volume that makeRAID changes (its cookie, 4390912, consists only of
+# flags). The rules leave a read-only disk alone.
 _QUIET = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
-# Before the device mapper's own rules; then behind them and before those that read devices: 10 and 13 as LVM numbers them, 55 and 60 in
-# Debian.
+# The first file sorts before the device mapper's own rules. The others sort after those and before the rules that read
+# devices, which are numbered 10 and 13 by LVM, and 55 and 60 in Debian.
 RULES = {
     "/run/udev/rules.d/09-quorate-front.rules": _QUIET.format('ATTR{dm/name}=="front-*"')
     + _QUIET.format('ENV{DM_COOKIE}=="4390912"'),
@@ -38,7 +39,7 @@ _ALONE = ("--noudevrules", "--noudevsync")
 
 
 def kernel_name(system: System, name: str) -> str:
-    """The kernel's name (dm-N) of a device-mapper device; "" if there is none."""
+    """Return the kernel name (dm-N) of a device-mapper device, or "" if it does not exist."""
     for each in system.list("/sys/block"):
         if each.startswith("dm-") and system.read(f"/sys/block/{each}/dm/name") == name:
             return each
@@ -46,14 +47,20 @@ def kernel_name(system: System, name: str) -> str:
 
 
 def table_of(target: str | None, sectors: int, *, waits: bool) -> str:
-    """The table of a front, as dmsetup takes it. `target`: the device behind it, None for nothing. A lost path lets requests wait."""
+    """Return the table of an export in dmsetup's syntax.
+
+    `target` is the backing device, or None for none. With `waits`, I/O is queued while there is no path.
+    """
     features = "3 queue_if_no_path queue_mode bio" if waits else "2 queue_mode bio"
     paths = f"1 1 round-robin 0 1 1 {target} 1" if target else "0 0"
     return f"0 {sectors} multipath {features} 0 {paths}\n"
 
 
 class Device:
-    """The device-mapper device of one front. `name`: front-...; `volume`: the logical volume, as device-mapper calls it."""
+    """The device-mapper device of one volume export.
+
+    `name` is the device's name (front-...), and `volume` is the device-mapper name of the logical volume.
+    """
 
     def __init__(self, system: System, name: str, volume: str) -> None:
         self._system, self._name, self._volume = system, name, volume
@@ -77,8 +84,11 @@ class Device:
         self._system.run("dmsetup", "mknodes", self._name)
 
     def recover(self) -> None:
-        """Resume the device with its former table. A keeper that died within `put` leaves a device that stands still, perhaps with a
-        table that nobody has approved."""
+        """Resume the device with its previous table.
+
+        A holder process that died within `switch_table` leaves the device suspended, perhaps with a loaded table that
+        was never approved.
+        """
         if self.exists():
             self._system.mapper("clear", self._name)
             self._system.mapper("resume", self._name)
@@ -88,8 +98,11 @@ class Device:
             self._system.run("dmsetup", "remove", *_ALONE, self._name)
 
     def put(self, table: Table, remote: str, may_go_on: Callable[[], bool]) -> bool:
-        """Change the table, and return whether that was done. `remote`: the disk that the peer lends, sdX. `may_go_on` is asked last,
-        before what waits is sent on."""
+        """Switch to another table, and return whether it was done.
+
+        `remote` is the disk that the peer lends (sdX). `may_proceed` is called last, just before the queued I/O is
+        released.
+        """
         name, mapper = self._name, self._system.mapper
         text = self._text(table, remote)
         mapper("suspend", name)
@@ -114,15 +127,18 @@ class Device:
         if table is Table.REMOTE:
             if not remote:
                 raise StepFailed("the other controller lends no disk")
-            # The kernel has asked for its size and cache when it found the disk, perhaps before the other front had its volume. With a
-            # wrong answer, what clients flush would stay in the cache of the disks.
+            # The kernel queried the size and cache mode when it found the disk, perhaps before the peer's export had
+            # its volume. With a wrong answer, data that clients flush would stay in the disks' cache.
             self.look_again(remote)
             return table_of(f"/dev/{remote}", self._sectors(remote), waits=True)
         return table_of(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)
 
     def _check_sectors(self, block: str) -> None:
-        """Refuse a volume with another sector size. LIO tells clients the sector size that the front has without a volume. Smaller
-        requests than its disks take would make md throw them out."""
+        """Refuse a volume with a different sector size.
+
+        LIO reports to clients the sector size that the export has without a volume. Requests smaller than the disks
+        accept would make md fail the disks.
+        """
         size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
         if size not in ("", str(SECTOR_BYTES)):
             raise StepFailed(
@@ -139,13 +155,15 @@ class Device:
         self._system.write(f"/sys/class/block/{remote}/device/rescan", "1")
 
     def is_sized(self, table: Table, remote: str) -> bool:
-        """Whether the front has the size of the volume behind it. While there is none: whether it has had the size of one."""
+        """Return whether the export has the size of its backing volume. Without one, return whether it has ever been
+        given a volume's size.
+        """
         own = self._sectors(kernel_name(self._system, self._name))
         behind = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote}.get(table)
         return own == self._sectors(behind) if behind else own != SECTORS_AT_FIRST
 
     def state(self) -> tuple[Table, bool]:
-        """What is behind the front, and whether that works."""
+        """Return the current table, and whether its path works."""
         text = self._system.mapper("table", self._name)
         match = re.search(r" 1 (\d+:\d+) 1\s*$", text)
         if match is None:
@@ -155,7 +173,7 @@ class Device:
 
 
 def flowing(system: System) -> dict[str, bool]:
-    """Whether the path of each front works; those without one are left out."""
+    """Return, by device name, whether the path of each export works. Exports without a path are omitted."""
     blocks = [each for each in system.list("/sys/block") if each.startswith("dm-")]
     names = [name for each in blocks if (name := system.read(f"/sys/block/{each}/dm/name")).startswith("front-")]
     found = {name: _flows(system.mapper("status", name)) for name in names}
@@ -163,6 +181,6 @@ def flowing(system: System) -> dict[str, bool]:
 
 
 def _flows(status: str) -> bool | None:
-    """Whether a path works, by the status of a device. None: there is no path."""
+    """Return whether a path is active according to a device's status line, or None if there is no path."""
     states = [state for _, state in _PATH.findall(f"{status} ")]
     return "A" in states if states else None

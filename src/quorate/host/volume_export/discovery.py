@@ -1,4 +1,7 @@
-"""The iSCSI targets that a machine offers, asked without a process: clients wait while a front looks for the other controller's volume.
+"""A minimal iSCSI discovery client, which lists the targets that a machine offers.
+
+It avoids starting a process, because clients are waiting while a volume export searches for the other controller's
+volume.
 
 Source: RFC 7143, 11.2 (the header), 11.12 and 11.13 (login), 11.10 and 11.11 (text), 4.3 (discovery).
 """
@@ -13,8 +16,8 @@ LOGIN, TEXT, LOGIN_ANSWER, TEXT_ANSWER = 0x03, 0x04, 0x23, 0x24
 IMMEDIATE, LAST, NEXT_STAGE = 0x40, 0x80, 0x80
 SECURITY, OPERATIONAL, FULL = 0, 1, 3
 NO_TAG = 0xFFFFFFFF
-# Code, flags, length of the data, 8 bytes that each code has for itself, the two sides' tags; then our number and that of the next
-# answer, or the answer's own number.
+# Opcode, flags, data length, 8 opcode-specific bytes, and the initiator's and the target's tags. A request then has its
+# sequence number and that of the expected response; a response has its own sequence number.
 _HEADER = struct.Struct(">BBxxI8sIIII16x")
 _ANSWER = struct.Struct(">BBBxI8sIII")
 ROUNDS_MAX = 64
@@ -23,12 +26,14 @@ DATA_BYTES_MAX = 1 << 20
 
 
 class NoAnswer(Exception):
-    """The machine offers nothing, or speaks otherwise than expected."""
+    """The machine offers no targets, or does not follow the protocol."""
 
 
 def targets(address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str]:
-    """The names of the targets that a machine offers to `initiator`. `reach_seconds`: to connect, `seconds`: for each answer. Raises
-    OSError, NoAnswer."""
+    """Return the names of the targets that a machine offers to `initiator`.
+
+    `reach_seconds` is the timeout for connecting, and `seconds` for each response. Raises OSError, NoAnswer.
+    """
     with socket.create_connection((address, port), reach_seconds) as connection:
         connection.settimeout(seconds)
         talk = _Talk(connection)
@@ -37,9 +42,12 @@ def targets(address: str, port: int, initiator: str, reach_seconds: float, secon
 
 
 class _Talk:
+    """An iSCSI discovery session on an open connection."""
+
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
-        self._session = struct.pack(">B5sH", 0x80, os.urandom(3) + bytes(2), 0)  # a random name, and no handle yet
+        # A random session ID (ISID), and no session handle (TSIH) yet.
+        self._session = struct.pack(">B5sH", 0x80, os.urandom(3) + bytes(2), 0)
         self._next_answer = 0
 
     def log_in(self, initiator: str) -> None:
@@ -50,7 +58,7 @@ class _Talk:
             header, _ = self._exchange(LOGIN | IMMEDIATE, flags, self._session, 0, words, LOGIN_ANSWER)
             words = []
             if not header[1] & NEXT_STAGE:
-                continue  # it has more to say about this stage
+                continue  # The target has more to negotiate in this stage.
             if header[1] & 3 == FULL:
                 return
             stage, wanted, words = (
@@ -61,6 +69,7 @@ class _Talk:
         raise NoAnswer("the login does not end")
 
     def ask(self, question: str) -> list[str]:
+        """Send a text request, and return the key=value pairs of the response."""
         words, tag, found = [question], NO_TAG, b""
         for _ in range(ROUNDS_MAX):
             header, data = self._exchange(TEXT | IMMEDIATE, LAST, bytes(8), tag, words, TEXT_ANSWER)
@@ -73,6 +82,7 @@ class _Talk:
     def _exchange(
         self, code: int, flags: int, own: bytes, tag: int, words: list[str], wanted: int
     ) -> tuple[tuple[int, int, int, int, bytes, int, int, int], bytes]:
+        """Send one PDU, and return the header fields and the data of the response. Raises NoAnswer."""
         data = "".join(f"{word}\0" for word in words).encode()
         self._connection.sendall(
             _HEADER.pack(code, flags, len(data), own, 1, tag, 1, self._next_answer) + _padded(data)

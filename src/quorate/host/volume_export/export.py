@@ -1,8 +1,11 @@
-"""The LIO side of a front: one object that all exports of a volume share, a target for its clients, and one that lends it to the peer.
+"""The LIO (kernel iSCSI target) configuration of a volume export.
 
-Source: the kernel's target/ in configfs. LIO opens a device for itself alone, so the peer is lent the object that the clients have
-too. Each front has targets of its own: closing one takes nothing else away. A lending has a name that is used once, so that a
-controller which stood still cannot log in again by itself.
+An export has one backstore object, a target for its clients, and a target that lends the volume to the peer controller.
+LIO opens a device exclusively, so the peer gets the same backstore as the clients. Each export has its own targets, so
+closing one affects nothing else. The name of a lending target is used only once, so that a controller that was frozen
+cannot log in again by itself.
+
+Source: the kernel's target/ in configfs.
 """
 
 from __future__ import annotations
@@ -21,8 +24,8 @@ MODULES = ("dm-multipath", "dm-round-robin", "target_core_mod", "target_core_ibl
 HBA = f"{ROOT}/core/iblock_0"
 OPTIMIZED, NON_OPTIMIZED = "0", "1"
 IMPLICIT = "1"
-NOTHING = "NULL"  # takes a user's name or a password out again
-CLOSING_SECONDS = 0.5  # sessions with requests that wait end when these have failed
+NOTHING = "NULL"  # Writing this value clears a user name or password.
+CLOSING_SECONDS = 0.5  # Sessions with queued I/O close only once that I/O has failed.
 DRAIN_SECONDS = 8.0
 _OPEN_TO_ALL = {
     "authentication": "0",
@@ -34,7 +37,7 @@ _HIDDEN = {"authentication": "0", "generate_node_acls": "0", "demo_mode_discover
 
 
 class Export:
-    """The LIO object and the targets of one front. `node`: this one."""
+    """The LIO backstore and targets of one volume export. `node` is the local node."""
 
     def __init__(self, system: System, volume: Volume, node: str, device: str) -> None:
         self._system, self._volume, self._node, self._device = system, volume, node, device
@@ -44,12 +47,15 @@ class Export:
         self._access = Access()
 
     def load(self) -> None:
-        """Load the kernel modules that a front needs. A missing one is named here; dmsetup would only say "Invalid argument"."""
+        """Load the kernel modules that an export needs. This names a missing module; dmsetup would only say "Invalid
+        argument".
+        """
         self._system.run("modprobe", "-a", *MODULES)
 
     def create(self) -> None:
         system, core = self._system, self._core
-        # Without these folders LIO answers each reservation command with an error, though it carries it out.
+        # Without these directories LIO answers every reservation command with an error, although it executes the
+        # command.
         for root in {system.read(f"{ROOT}/dbroot") or "/var/target", "/var/target"}:
             system.make(f"{root}/pr")
         system.make(core)
@@ -58,7 +64,8 @@ class Export:
             system.write(f"{core}/udev_path", self._device)
             system.write(f"{core}/enable", "1")
             system.write(f"{core}/wwn/vpd_unit_serial", self._volume.serial)
-            system.write(f"{core}/attrib/emulate_caw", "0")  # it would hold for one controller alone
+            # COMPARE AND WRITE would be atomic on one controller only.
+            system.write(f"{core}/attrib/emulate_caw", "0")
         for number, node in enumerate(self._volume.nodes, 1):
             group = f"{core}/alua/{node}"
             if not system.exists(group):
@@ -103,14 +110,19 @@ class Export:
         system.remove(target)
 
     def admit(self, access: Access) -> None:
-        """Set who may log in. Those who are connected and may be go on; the others lose their sessions."""
+        """Set which initiators may log in. Connected initiators that are still allowed keep their sessions; the others
+        lose them.
+        """
         self._access = access
         if self._system.exists(f"{self._target}/tpgt_1"):
             self._admit()
 
     def _admit(self) -> None:
-        """Tell the kernel who may log in. With a list, it lets in whom it knows by name; else it gets to know everybody who comes. Those
-        who may come are made known before the others are shut out."""
+        """Configure the kernel with the initiators that may log in.
+
+        With a client list, the kernel admits only initiators that have an ACL; without one, it generates an ACL for any
+        initiator. ACLs for the allowed clients are added before the others are locked out.
+        """
         system, access, group = self._system, self._access, f"{self._target}/tpgt_1"
         self._ask_for(group, access)
         for client in access.clients:
@@ -125,10 +137,11 @@ class Export:
             return
         strangers = [each for each in system.read(f"{group}/dynamic_sessions").replace("\0", "\n").splitlines() if each]
         for client in {*system.list(f"{group}/acls"), *filter(is_name, strangers)} - {*access.clients}:
-            self._make_known(group, client)  # only who has a name here can be sent away
+            self._make_known(group, client)  # Only an initiator that has an ACL can be disconnected.
             self._forget(group, client)
         if not all(map(is_name, strangers)) and self.is_open():
-            self.close()  # all log in anew, and one whose name cannot be written here is shut out
+            # All clients log in again, which locks out any whose name is not valid as a file name.
+            self.close()
             self.open()
 
     def _ask_for(self, place: str, access: Access) -> None:
@@ -147,8 +160,9 @@ class Export:
         system.remove(known)
 
     def is_open(self) -> bool:
-        """Whether clients can log in. The kernel says that a target is enabled until the last of its requests has ended, though nobody
-        can use it any more."""
+        """Return whether clients can log in. The kernel reports a closing target as enabled until its last request has
+        completed.
+        """
         if self._closing is not None:
             return False
         return self._system.read(f"{self._target}/tpgt_1/enable") == "1"
@@ -162,8 +176,11 @@ class Export:
         self._system.write(f"{self._target}/tpgt_1/enable", "1")
 
     def close(self) -> None:
-        """End the clients' sessions. The kernel waits for each session's requests, and those may wait in the front: they fail next, and
-        then this ends too."""
+        """Close the clients' sessions.
+
+        The kernel waits for the requests of each session, and those may be queued in the export device. They are failed
+        in the next step, and then the closing completes.
+        """
         if self._closing is None or not self._closing.is_alive():
             self._closing = self._disable(self._target)
         self._closing.join(CLOSING_SECONDS)
@@ -173,19 +190,19 @@ class Export:
             try:
                 self._system.write(f"{target}/tpgt_1/enable", "0")
             except StepFailed:
-                pass  # it was disabled already: who waits looks at `enable` itself
+                pass  # It was already disabled. Code that waits for this reads `enable` itself.
 
         thread = threading.Thread(target=write, daemon=True, name="disable")
         thread.start()
         return thread
 
     def lendings(self) -> list[str]:
-        """The names of the targets by which this node lends the volume."""
+        """Return the names of the targets through which this node lends the volume."""
         begin = self._volume.lending_of(self._node)
         return [each for each in self._system.list(f"{ROOT}/iscsi") if each.startswith(begin)]
 
     def lend(self) -> None:
-        """Lend the volume to the other controllers alone: clients that ask for targets are not told of it."""
+        """Lend the volume to the other controllers only. The target is hidden from the clients' discovery."""
         system, volume = self._system, self._volume
         group = f"{ROOT}/iscsi/{volume.lending_of(self._node, f'{time.time_ns():x}')}/tpgt_1"
         self._make_target(group.removesuffix("/tpgt_1"), [volume.inner[self._node]], _HIDDEN)
@@ -195,6 +212,7 @@ class Export:
         system.write(f"{group}/enable", "1")
 
     def take_back(self) -> None:
+        """Stop lending the volume, and remove the lending targets. Raises StepFailed."""
         for each in self.lendings():
             target = f"{ROOT}/iscsi/{each}"
             disabling = self._disable(target)
@@ -204,12 +222,13 @@ class Export:
             self._remove_target(target)
 
     def best(self) -> str:
-        """ "The node with the optimized path; "" until somebody has said it."""
+        """Return the node with the ALUA active/optimized path, or "" if none has been set yet."""
         states = {node: self._system.read(f"{self._core}/alua/{node}/alua_access_state") for node in self._volume.nodes}
         best = [node for node, state in states.items() if state == OPTIMIZED]
         return best[0] if len(best) == 1 else ""
 
     def prefer(self, best: str) -> None:
+        """Mark the path through the node `best` as ALUA active/optimized, and all others as non-optimized."""
         for node in self._volume.nodes:
             self._system.write(
                 f"{self._core}/alua/{node}/alua_access_state", OPTIMIZED if node == best else NON_OPTIMIZED

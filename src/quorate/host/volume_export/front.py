@@ -1,6 +1,7 @@
-"""One front in the keeper: what is seen of it once a second, its machine, and a thread for each step.
+"""Drive one volume export (a "front") inside the holder process.
 
-So a kernel that hangs holds up this front alone.
+The export's state machine gets the result of a kernel poll once a second. Each step runs in its own thread, so a kernel
+call that hangs delays only this export.
 """
 
 from __future__ import annotations
@@ -25,30 +26,36 @@ from .operations import Kernel
 from .requests import CLIENT_PORT, Access, Reply, Volume
 from .system import StepFailed, System
 
-# What the keeper sees once a second of all fronts: paths, connections, copies of journals. Tests give their own.
+# What the holder process polls once a second for all exports: paths, connections and journal copies. Tests supply their
+# own.
 
 
-BORROWER_NS = 1500 * MILLISECOND  # a controller that borrows says something every second
+BORROWER_NS = 1500 * MILLISECOND  # A controller that borrows the volume sends something every second.
 
 
 class Sight:
+    """Reads the state of the exports' paths and TCP connections from the kernel."""
+
     def __init__(self, system: System) -> None:
         self._system = system
 
     def paths(self) -> Mapping[str, bool]:
-        """Whether the path of each front works. Raises StepFailed."""
+        """Return whether the path of each export works. Raises StepFailed."""
         return flowing(self._system)
 
     def connections(self, ports: frozenset[int]) -> Sequence[TcpConnection]:
-        """The TCP connections to these ports. Raises OSError."""
+        """Return the TCP connections to these ports. Raises OSError."""
         return connections(ports)
 
 
 class Callers:
-    """Who is connected to one front's targets. All fronts of a node share its ports, so a client that leaves one of them counts for
-    all: then a hold ends with a new login that was not needed.
+    """Tracks the connections to the targets of one export.
 
-    Called by the keeper and by the front's worker."""
+    All exports of a node share its ports, so a client that disconnects from one counts as lost for all. Then a hold (a
+    period of queueing I/O) ends with an unnecessary new login.
+
+    Both the holder's poll and the export's step thread call this class.
+    """
 
     def __init__(self, sight: Sight, volume: Volume, node: str) -> None:
         self._sight = sight
@@ -60,7 +67,9 @@ class Callers:
         self._inner = port_of(volume.inner.get(node, ""), 0)
 
     def look(self, now: int, *, flows: bool) -> tuple[bool, bool]:
-        """Whether a client was lost, and whether the borrower is silent. Raises OSError."""
+        """Return whether a client was lost, and whether the controller that borrows the volume is silent. Raises
+        OSError.
+        """
         found = self._sight.connections(self._outer | {self._inner})
         clients = {f"{each.port} {each.peer}": each.silent_ns for each in found if each.port in self._outer}
         borrowers = [each.silent_ns for each in found if each.port == self._inner]
@@ -74,19 +83,22 @@ class Callers:
 
 
 def port_of(portal: str, default: int) -> int:
-    """The port of ADDRESS:PORT."""
+    """Return the port of "ADDRESS:PORT", or `default` if it has none."""
     port = portal.rpartition(":")[2]
     return int(port) if port.isdigit() else default
 
 
-MEASURE_NS = 10 * SECOND  # between looks at the size of the volume: somebody may have extended it
+MEASURE_NS = 10 * SECOND  # The interval between checks of the volume's size, because it may have been extended.
 _PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
 Post = Callable[[Callable[[], None]], None]
 
 
 class KeptFront:
-    """Drives the state machine of one front. All but the steps themselves runs in the keeper's main thread; `post` brings something there.
-    `access`: who may log in; None as long as the kernel has not taken it."""
+    """Drives the state machine of one export.
+
+    Everything except the steps runs in the holder's main thread, and `post` schedules a call there. The attribute
+    `access` says which initiators may log in; it is None if the kernel has not accepted the setting.
+    """
 
     def __init__(self, volume: Volume, node: str, kernel: Kernel, callers: Callers, post: Post, access: Access) -> None:
         self.volume, self._kernel, self.callers, self._post = volume, kernel, callers, post
@@ -100,7 +112,8 @@ class KeptFront:
         self._replies: dict[int, Callable[[Reply], None]] = {}
         self._number = 0
         self._measures_at, self._is_measuring = clock.now() + MEASURE_NS, False
-        self.changes = 0  # grows with each step that begins or ends: what was seen across one may be of either side
+        # Incremented when a step starts or ends. A poll that overlaps a step may have seen either state.
+        self.changes = 0
 
     @property
     def is_gone(self) -> bool:
@@ -108,6 +121,7 @@ class KeptFront:
 
     @property
     def flows(self) -> bool:
+        """Return whether I/O is passed on to a volume, local or borrowed."""
         return self._machine.state in (State.REAL, State.REMOTE)
 
     @property
@@ -115,29 +129,35 @@ class KeptFront:
         return self._machine.state.value if self._machine.facts.exists else "stopped"
 
     def ask(self, event: interface.Asked, reply: Callable[[Reply], None]) -> None:
+        """Pass an agent's action to the state machine. `reply` is called with the answer."""
         self._number += 1
         self._replies[self._number] = reply
         self._tell(msgspec.structs.replace(event, number=self._number))
 
     def looked(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
-        """Take the result of a look at the kernel. `changes`: as they were when the look began."""
+        """Handle the result of a kernel poll. `changes` is the value that the counter had when the poll began."""
         seen = flows if changes == self.changes and self._machine.step is None else None
-        # An array that starts or stops gives no answer for as long as its slowest disk needs.
+        # An array that is starting or stopping does not respond for as long as its slowest disk takes.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
         self._tell(
             interface.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies)
         )
 
     def _measure(self) -> None:
-        """Find out whether the volume has a new size. In a thread: the other controller is asked, too. A failure is found by others."""
+        """Check whether the volume was resized. This runs in a thread, because it may query the other controller. Other
+        checks detect failures.
+        """
         with contextlib.suppress(StepFailed):
             if self._kernel.is_resized():
                 self._post(lambda: self._tell(interface.Resized()))
         self._is_measuring = False
 
     def admit(self, access: Access) -> None:
-        """Set who may log in. In a thread: the kernel waits for the requests of those that it sends away. After a failure, the agent's
-        next call tries anew."""
+        """Set which initiators may log in.
+
+        This uses a thread, because the kernel waits for the requests of the initiators that it disconnects. After a
+        failure, the agent's next call tries again.
+        """
 
         def work() -> None:
             try:
@@ -165,6 +185,7 @@ class KeptFront:
         return min(self._timers.values(), default=None)
 
     def _tell(self, event: interface.Event) -> None:
+        """Pass an event to the state machine, and execute its effects."""
         for effect in self._machine.handle(event, clock.now()):
             match effect:
                 case interface.AgentAnswer(number=number, code=code, reason=reason):
@@ -178,20 +199,22 @@ class KeptFront:
                     threading.Thread(target=self._take, args=(effect,), daemon=True, name=self.volume.name).start()
 
     def _take(self, step: interface.Step) -> None:
-        """Carry out a step, in a thread of its own. Clients may wait for it, so the log says how long it took."""
+        """Execute a step; this runs in its own thread. Clients may be waiting for the step, so its duration is logged."""
         why, is_done, facts, began = "", True, None, clock.now()
         try:
             is_done = self._kernel.carry_out(step, self._has_lost_client)
         except StepFailed as failure:
             why = str(failure)
-        except Exception as error:  # our own mistake: the front must hear of the end of its step all the same
+        # A bug in quorate. The state machine must still learn that its step has ended.
+        except Exception as error:
             why = f"an error of the program itself in {type(step).__name__}: {type(error).__name__}: {error}"
         try:
             facts = self._kernel.facts()
         except StepFailed as failure:
             why = why or str(failure)
         took = (clock.now() - began) // MILLISECOND
-        if not isinstance(step, interface.Find):  # which is repeated until the other controller lends
+        # Find is repeated until the other controller lends the volume.
+        if not isinstance(step, interface.Find):
             syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_name(step)} took {took} ms")
         self._post(lambda: self._taken(facts, why, client_lost=not is_done))
 
@@ -206,7 +229,7 @@ class KeptFront:
         try:
             return self.callers.look(clock.now(), flows=False)[0]
         except OSError:
-            return True  # not known: nothing old is sent on
+            return True  # If in doubt, assume a lost client, so that no stale I/O is released.
 
 
 def _name(step: interface.Step) -> str:

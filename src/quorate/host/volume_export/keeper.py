@@ -1,9 +1,10 @@
-"""The process that keeps all fronts of a node: it answers their agents, looks at the kernel once a second, and ends with the last front.
+"""The holder process of all volume exports ("fronts") of a node.
 
-Which fronts there are stands in files beside its socket; what state they are in, the kernel knows. So a keeper that is started after
-another has died goes on at once. Only root can use the socket.
+It answers their resource agents, polls the kernel once a second, and exits after the last export has stopped. Files
+beside its socket record which exports exist, and the kernel knows their state. So a holder that is started after
+another has died continues at once. Only root can use the socket.
 
-Bounds: 64 agents at a time, 256 KiB for a request, 15 s for it to arrive.
+Limits: 64 agents at a time, 256 KiB per request, and 15 s for a request to arrive.
 """
 
 from __future__ import annotations
@@ -38,7 +39,8 @@ from quorate.model.reports import ExitCode
 from quorate.model.settings import (
     NetworkLink,
     SettingsError,
-    parser,  # noqa: F401 - the guardian outlives upgrades, so its forks must load nothing from the installed files
+    # The guardian process outlives upgrades, so its forks must load nothing from the installed files.
+    parser,  # noqa: F401
 )
 
 from .front import Callers, KeptFront, Sight
@@ -60,28 +62,31 @@ from .system import StepFailed, System
 
 AGENTS_MAX = VOLUME_EXPORT.limits[CONNECTIONS].root
 REQUEST_SECONDS = 15
-IDLE_NS = 3 * SECOND  # after the last front
-FIRST_NS = 60 * SECOND  # until an agent has come: the one that has started the keeper may be slow
+IDLE_NS = 3 * SECOND  # How long the process stays after the last export has stopped.
+FIRST_NS = 60 * SECOND  # How long it waits for the first request; the agent that started it may be slow.
 LOOK_NS = SECOND
 KernelOf = Callable[[Volume, str], Kernel]
 Completed = Callable[[Volume, str], Volume]
 
 
 class Keeper:
-    """Keeps the fronts of a node. `directory`: for the socket and the fronts' files, private. `completed`: adds to a volume what the agent
-    leaves to the cluster's settings."""
+    """Holds the volume exports of a node.
+
+    `directory` is a private directory for the socket and the exports' files. `complete_volume` fills in the parameters
+    that the agent leaves to the cluster's settings.
+    """
 
     def __init__(self, directory: Path, kernel_of: KernelOf, sight: Sight, completed: Completed) -> None:
         self._directory, self._kernel_of, self._sight, self._completed = directory, kernel_of, sight, completed
         self._fronts: dict[str, KeptFront] = {}
         self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
         self._agents = threading.Semaphore(AGENTS_MAX)
-        self._ends_at = 0  # without a front
-        self._waiting = 0  # agents that have no answer yet
+        self._ends_at = 0  # When to exit if there is no export.
+        self._waiting = 0  # The number of agents that are waiting for a reply.
         self._is_looking = False
 
     def open(self) -> socket.socket:
-        """Open the listener, and take over the fronts that a former keeper has left."""
+        """Open the listening socket, and adopt the exports that an earlier holder has left."""
         listener = listen(self._directory / "socket", 0o600, backlog=16)
         listener.setblocking(True)
         for file in sorted(self._directory.glob("*.front")):
@@ -89,7 +94,7 @@ class Keeper:
                 request = decode(file.read_bytes())
                 self._front_of(request)
             except (OSError, msgspec.MsgspecError, StepFailed):
-                continue  # its agent says it again, with what is wrong
+                continue  # The agent will repeat the request, and then gets the error.
         return listener
 
     def run(self, listener: socket.socket) -> None:
@@ -120,7 +125,7 @@ class Keeper:
             try:
                 connection, _ = listener.accept()
             except OSError:
-                return  # it is closed: this process ends
+                return  # The listener was closed, because this process is exiting.
             if is_allowed(VOLUME_EXPORT, connection, Request.__name__) and self._agents.acquire(
                 timeout=REQUEST_SECONDS
             ):
@@ -129,7 +134,7 @@ class Keeper:
                 connection.close()
 
     def _serve(self, connection: socket.socket) -> None:
-        """Answer one agent. If the agent is killed meanwhile, its action goes on."""
+        """Serve one agent's connection. If the agent is killed meanwhile, its action continues."""
         try:
             with connection:
                 connection.settimeout(REQUEST_SECONDS)
@@ -142,7 +147,7 @@ class Keeper:
                 finally:
                     self._inbox.put(self._answered)
         except OSError:
-            pass  # nobody waits for the answer any more
+            pass  # The agent no longer waits for the reply.
         finally:
             self._agents.release()
 
@@ -174,8 +179,10 @@ class Keeper:
         self._ends_at = clock.now() + IDLE_NS
 
     def _front_of(self, request: Request) -> KeptFront:
-        """The front that a request names, made if it is new. It keeps the parameters of its start, but for who may log in. Raises
-        StepFailed."""
+        """Return the export that a request names, creating it if it is new. Raises StepFailed.
+
+        An export keeps the parameters that it was started with, except for the initiators that may log in.
+        """
         name = request.volume.name
         if name in self._fronts:
             if request.access is not None and request.access != self._fronts[name].access:
@@ -192,7 +199,7 @@ class Keeper:
         return self._fronts[name]
 
     def _keep(self, request: Request) -> None:
-        """Write a front's file, for a keeper that comes after this one."""
+        """Write an export's file, from which a later holder process restores it."""
         kept = msgspec.structs.replace(request, action="monitor", environment={})
         run_reserve.write(self._directory / f"{request.volume.name}.front", encode(kept), 0o600, recycles=True)
 
@@ -202,7 +209,9 @@ class Keeper:
             (self._directory / f"{name}.front").unlink(missing_ok=True)
 
     def _look(self) -> None:
-        """Look at the kernel. In a thread, because a command may hang. Each front hears something every second all the same."""
+        """Start a poll of the kernel, in a thread because a call may hang. Each export gets a tick every second
+        regardless.
+        """
         now = clock.now()
         for front in self._fronts.values():
             front.tick(now)
@@ -222,7 +231,8 @@ class Keeper:
             try:
                 client_lost, borrower_silent = front.callers.look(clock.now(), flows=did_flow and flows is True)
             except OSError:
-                client_lost, borrower_silent = True, False  # not known: nothing old is sent on
+                # If in doubt, assume a lost client, so that no stale I/O is released.
+                client_lost, borrower_silent = True, False
             self._inbox.put(
                 lambda each=(front, changes, flows, client_lost, borrower_silent): each[0].looked(*each[1:])  # type: ignore[misc]
             )
@@ -233,11 +243,13 @@ class Keeper:
 
 
 def _admitting(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
+    """Wrap `reply` so that the answer confirms that the request's `access` was understood."""
     return lambda answer: reply(msgspec.structs.replace(answer, admits=True))
 
 
-# `quorate fronts`: start the keeper of this node's fronts. The agent ocf:quorate:VolumeFront does it.
-# A guardian starts the keeper again when it dies, so that nothing waits longer in a front than it may. It knows nothing itself.
+# `quorate fronts` starts the holder of this node's exports; the agent ocf:quorate:VolumeFront runs it. A guardian
+# process restarts the holder if it dies, so that no I/O stays queued longer than allowed. The guardian has no state of
+# its own.
 
 
 RUN_DEFAULT = "/run/quorate"
@@ -256,7 +268,7 @@ def start_keeper(foreground: bool) -> int:
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        return 0  # one is there, or about to answer
+        return 0  # A holder is already running or starting.
     if foreground:
         _keep(directory)
         return 0
@@ -271,6 +283,7 @@ def start_keeper(foreground: bool) -> int:
 
 
 def _keep(directory: Path, writer: int | None = None) -> None:
+    """Run the holder. Once it listens, write a byte to the pipe `writer`, if there is one."""
     system = System()
     keeper = Keeper(directory, lambda volume, node: Operations(system, volume, node), Sight(system), completed)
     listener = keeper.open()
@@ -281,11 +294,12 @@ def _keep(directory: Path, writer: int | None = None) -> None:
 
 
 def _guard(directory: Path, writer: int) -> None:
-    """Be the guardian, in the forked process; never returns."""
+    """Run the guardian in the forked process. This never returns."""
     try:
         os.setsid()
-        leave()  # it keeps the fronts of all volumes, and was started for the first
-        with contextlib.suppress(OSError):  # where there are no control groups, a stop spares it by this name
+        leave()  # Leave the cgroup of the resource that started this process, because it serves all volumes.
+        # Without control groups, a resource stop spares the process by this name.
+        with contextlib.suppress(OSError):
             Path("/proc/self/comm").write_text(MACHINE_WIDE)
         null = os.open(os.devnull, os.O_RDWR)
         for descriptor in (0, 1, 2):
@@ -326,8 +340,10 @@ def _work(directory: Path, writer: int | None) -> None:
 
 
 def completed(volume: Volume, node: str) -> Volume:
-    """The volume with the addresses that the agent was not given: between the controllers the first heartbeat network, for clients all.
-    Raises StepFailed."""
+    """Return the volume with defaults for the addresses that the agent was not given. Raises StepFailed.
+
+    The controllers reach each other over the first heartbeat network, and clients may use any address.
+    """
     inner = dict(volume.inner) or _heartbeat_addresses()
     if node not in inner:
         raise StepFailed(f"inner= has no address of {node}; it names {', '.join(sorted(inner))}")

@@ -1,6 +1,9 @@
-"""The ioctl calls of device-mapper. With `dmsetup` each would be a process, and a takeover waits for a dozen of them.
+"""Direct ioctl calls to device-mapper, for volume exports.
 
-Source: Linux, include/uapi/linux/dm-ioctl.h. What is done once in a front's life is left to `dmsetup`.
+With `dmsetup` each call would start a process, and a controller takeover waits for a dozen of them. Operations that
+happen only once in an export's life still use `dmsetup`. Every function raises OSError.
+
+Source: Linux, include/uapi/linux/dm-ioctl.h.
 """
 
 from __future__ import annotations
@@ -20,14 +23,14 @@ _VERSION = (4, 0, 0)
 _REQUEST = 0xC000FD00 | _HEADER.size << 16
 DEV_SUSPEND, TABLE_LOAD, TABLE_CLEAR, TABLE_STATUS = 6, 9, 10, 12
 SUSPEND, STATUS_TABLE, SKIP_LOCKFS, NOFLUSH = 1 << 1, 1 << 4, 1 << 10, 1 << 11
-# What `--noudevrules` says to udev, in the upper half of the event's number.
+# The flags that `--noudevrules` passes to udev, in the upper half of the event number.
 _LEFT_ALONE = (0x01 | 0x02 | 0x40) << 16
-# With a larger buffer, Python lets no other thread run during the call. A suspend waits for the disks, and all fronts would stand still.
+# With a larger buffer, Python holds the GIL during the call. A suspend waits for the disks, so all exports would stall.
 _BUFFER_BYTES = 1024
 
 
 def suspend(name: str) -> None:
-    """Suspend a device. What cannot be finished goes back into the queue. Raises OSError, as all here."""
+    """Suspend a device. I/O that cannot complete is requeued. Raises OSError."""
     _ask(DEV_SUSPEND, name, SUSPEND | NOFLUSH | SKIP_LOCKFS)
 
 
@@ -37,7 +40,7 @@ def resume(name: str) -> None:
 
 
 def load(name: str, table: str) -> None:
-    """Load a table for the next `resume`. `table`: one line, as dmsetup takes it."""
+    """Load a table for the next `resume`. `table` is one line in dmsetup's syntax."""
     start, length, kind, arguments = table.strip().split(" ", 3)
     text = arguments.encode() + b"\0"
     size = (_TARGET.size + len(text) + 7) & ~7
@@ -50,7 +53,7 @@ def load(name: str, table: str) -> None:
 
 
 def clear(name: str) -> None:
-    """Drop the table that is loaded and not in use."""
+    """Drop the table that is loaded but not yet active."""
     _ask(TABLE_CLEAR, name)
 
 
@@ -63,7 +66,7 @@ def status(name: str) -> str:
 
 
 def _ask(command: int, name: str, flags: int = 0, *, event: int = 0, targets: int = 0, data: bytes = b"") -> str:
-    """Make one call. Returns the first target as dmsetup shows it, where the kernel tells one."""
+    """Make one ioctl call. Return the first target as dmsetup shows it, or "" if the kernel reports none."""
     size = max(_HEADER.size + len(data), _BUFFER_BYTES)
     buffer = bytearray(size)
     _HEADER.pack_into(buffer, 0, *_VERSION, size, _HEADER.size, targets, 0, flags, event, 0, 0, name.encode(), b"")

@@ -1,4 +1,8 @@
-"""The steps of one front, carried out on the kernel, and what the kernel has of it. Among them is the mode of its RAID set's journal."""
+"""Execute the steps of one volume export on the kernel, and read the export's state back from it.
+
+The steps are chosen by the state machine in `core/volume_export`. They include setting the journal mode of the export's
+RAID set.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,10 @@ from .system import StepFailed, System
 
 
 class Kernel(Protocol):
-    """What the keeper needs for a front. `carry_out` raises `system.StepFailed`; False: not done, because a client was lost."""
+    """The kernel operations that the holder process needs for one export.
+
+    `execute` raises `system.StepFailed`. It returns False if the step was not done because a client was lost.
+    """
 
     def recover(self) -> None: ...
 
@@ -34,6 +41,8 @@ class Kernel(Protocol):
 
 
 class Operations:
+    """Implements `Kernel` with device-mapper, LIO, open-iscsi and md."""
+
     def __init__(self, system: System, volume: Volume, node: str) -> None:
         self._device = Device(system, volume.device, volume.logical_volume)
         self._export = Export(system, volume, node, self._device.path)
@@ -41,7 +50,7 @@ class Operations:
         self._journal = Journal(system, volume.set)
 
     def recover(self) -> None:
-        """Undo what a keeper that died has left half done. Called before anything else."""
+        """Undo what a holder process that died has left half done. Call this before any other method."""
         self._device.recover()
 
     def facts(self) -> Facts:
@@ -66,7 +75,7 @@ class Operations:
         return self._journal.copies()
 
     def is_resized(self) -> bool:
-        """Whether the volume has another size than clients see. Raises StepFailed."""
+        """Return whether the volume's size differs from the size that clients see. Raises StepFailed."""
         table, flows = self._device.state()
         if not flows or table not in (Table.REAL, Table.REMOTE):
             return False
@@ -76,7 +85,7 @@ class Operations:
         return not self._device.is_sized(table, remote)
 
     def admit(self, access: Access) -> None:
-        """Set who may log in, also before there is a target. Raises StepFailed."""
+        """Set which initiators may log in; the target need not exist yet. Raises StepFailed."""
         self._export.admit(access)
 
     def carry_out(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool:
@@ -92,7 +101,8 @@ class Operations:
                 except StepFailed:
                     self._remove()
                     raise
-                with contextlib.suppress(StepFailed):  # the login does it then, or says what is wrong
+                # On failure, the login prepares the record itself or reports the error.
+                with contextlib.suppress(StepFailed):
                     self._borrowing.prepare()
             case interface.Remove():
                 self._remove()
@@ -121,25 +131,29 @@ class Operations:
         self._device.remove()
 
 
-# The write-back journal of a RAID set: md's RAID 5 or 6 journal on a device that DRBD mirrors to the other controller.
-
-
 DRBD = "/proc/drbd"
 
 
 class Journal:
+    """The write-back journal of a RAID set: an md RAID 5 or 6 journal on a device that DRBD mirrors to the other
+    controller.
+    """
+
     def __init__(self, system: System, array: str) -> None:
         self._system, self._array = system, array
 
     def _block(self) -> str:
-        """The kernel's name (mdN) of the array: its own name, or what /dev/md/NAME leads to."""
+        """Return the kernel name (mdN) of the array: either its own name, or the target of /dev/md/NAME."""
         if self._system.exists(f"/sys/block/{self._array}/md"):
             return self._array
         link = self._system.path(f"/dev/md/{self._array}")
         return link.resolve().name if link.is_symlink() else self._array
 
     def _mode(self) -> str:
-        """The journal's mode, "" without a journal. md tells the mode only when it has nothing else to do, so it is not asked in vain."""
+        """Return the journal mode, or "" without a journal.
+
+        md reports the mode only when it is otherwise idle, so the mode is read only if there may be a journal.
+        """
         if self._system.read(f"/sys/block/{self._block()}/md/consistency_policy") not in ("", "journal"):
             return ""
         return self._system.read(f"/sys/block/{self._block()}/md/journal_mode")
@@ -151,9 +165,12 @@ class Journal:
         self._system.write(f"/sys/block/{self._block()}/md/journal_mode", "write-back" if on else "write-through")
 
     def copies(self) -> int | None:
-        """The number of good copies of the journal. One at most where the array lacks a disk: md refuses to write back then, and so does
-        the agent. None without a journal, and with a DRBD that does not tell them in /proc: version 9. Then the set's agent alone switches,
-        which asks drbdadm."""
+        """Return the number of up-to-date copies of the journal.
+
+        It is at most one for a degraded array, because md then refuses write-back, and so does the agent. It is None
+        without a journal, and with DRBD 9, which does not report the copies in /proc. Then only the RAID set's agent
+        switches the mode, using drbdadm.
+        """
         if not self._mode():
             return None
         mirrors = [each for each in self._system.list(f"/sys/block/{self._block()}/slaves") if each.startswith("drbd")]

@@ -1,4 +1,7 @@
-"""What the agent ocf:quorate:VolumeFront sends to the keeper, one JSON line each way, and the names that follow from it."""
+"""The protocol between the agent ocf:quorate:VolumeFront and the holder process of the volume exports.
+
+Each direction carries one line of JSON. This file also derives the device and iSCSI names of a volume.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +16,21 @@ LINE_BYTES_MAX = 262_144
 NODES_MAX = 16
 SILENCE_MS, HOLD_LIMIT_MS = 6_000, 20_000
 CLIENT_PORT, INNER_PORT = 3260, 3261
-UNKNOWN = -1  # no code of OCF
+UNKNOWN = -1  # The reply code for an export that the holder does not know. It is not an OCF exit code.
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A volume that controllers export. `portals`, `inner`: node -> where clients and the other controllers reach it, ADDRESS:PORT;
-    empty: from the cluster's settings. `target`: what the targets' names begin with. `known_as`: what follows there, "" for `name`.
-    `strict_names`: the names of the targets have the characters of RFC 3722 only."""
+    """A volume that storage controllers export."""
 
-    set: str
+    set: str  # The RAID set.
     volume: str
-    group: str = ""
+    group: str = ""  # The LVM volume group; "" means "v" followed by the set's name.
     serial: str = ""
-    target: str = "iqn.2003-01.org.linux-iscsi"
-    known_as: str = ""
-    strict_names: bool = False
+    target: str = "iqn.2003-01.org.linux-iscsi"  # The prefix of the target names.
+    known_as: str = ""  # The part of a target name after the prefix; "" means `name`.
+    strict_names: bool = False  # Target names use only the characters of RFC 3722.
+    # For each node, the ADDRESS:PORT at which clients (`portals`) and the other controllers (`inner`) reach it. If
+    # empty, the cluster's settings supply them.
     portals: dict[str, tuple[str, ...]] = {}
     inner: dict[str, str] = {}
     hold_limit_ms: int = HOLD_LIMIT_MS
@@ -35,7 +38,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def name(self) -> str:
-        """The name of the front. A set's name has no hyphen, so that two volumes never share one."""
+        """Return the name of the export. A set's name has no hyphen, so two volumes never get the same name."""
         return f"{self.set}-{self.volume}"
 
     @property
@@ -44,7 +47,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def logical_volume(self) -> str:
-        """The name of the logical volume, as device-mapper calls it."""
+        """Return the device-mapper name of the logical volume."""
         return "-".join(part.replace("-", "--") for part in (self.group or f"v{self.set}", self.volume))
 
     def target_of(self, node: str) -> str:
@@ -52,49 +55,55 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         return strict_name(name) if self.strict_names else name
 
     def lending_of(self, node: str, once: str = "") -> str:
+        """Return the name of a target through which `node` lends the volume to its peer. `once` makes it unique;
+        without it, this is the prefix.
+        """
         return f"{self.target}:lent-{self.name}.{node}.{once}"
 
     def borrower_of(self, node: str) -> str:
-        """The name of a controller as an initiator, of all its fronts. LIO compares it after it has made what it hears lower case."""
+        """Return the initiator name of a controller, which all its exports share. LIO lowercases the name that it
+        receives before comparing.
+        """
         return f"{self.target}:borrower.{node}".lower()
 
     @property
     def file_names(self) -> tuple[str, ...]:
-        """The names under which the kernel has files for this volume."""
+        """Return the names that become file names in the kernel's file systems for this volume."""
         portals = (portal for each in self.portals.values() for portal in each)
         return (self.name, *self.nodes, *map(self.target_of, self.portals), *portals, *self.inner.values())
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """The nodes that may export it, in an order that is the same everywhere."""
+        """Return the nodes that may export the volume, in the same order on every node."""
         return tuple(sorted(self.inner))
 
 
 class Access(msgspec.Struct, frozen=True, kw_only=True):
-    """Who may log in. `clients`: names of initiators; empty: all. `user`, `password`: what CHAP asks them for; empty: nothing."""
+    """The initiators that may log in."""
 
-    clients: tuple[str, ...] = ()
-    user: str = ""
-    password: str = ""
+    clients: tuple[str, ...] = ()  # Initiator names; empty allows all.
+    user: str = ""  # The CHAP user name; empty for no authentication.
+    password: str = ""  # The CHAP password.
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):
-    """An action of the agent. `node`: this one, as the cluster calls it. `environment`: CRM_meta_notify_*, with its prefix. `is_known`: the
-    volume has its names alone, which is enough if the keeper has this front; else the answer is UNKNOWN. `access` None: as it was."""
+    """An action of the agent."""
 
     action: str
-    node: str
+    node: str  # The cluster's name for the local node.
     volume: Volume
-    environment: dict[str, str] = {}
+    environment: dict[str, str] = {}  # The CRM_meta_notify_* variables, with their prefix.
+    # `volume` has only its names. That is enough if the holder has this export; otherwise the reply is UNKNOWN.
     is_known: bool = False
-    access: Access | None = None
+    access: Access | None = None  # None leaves the access unchanged.
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True):
-    """The keeper's answer. `admits`: to a request with `access`, which the keeper of 0.1.0 does not know."""
+    """The holder's reply to a request."""
 
     code: int
     reason: str = ""
+    # Confirms a request with `access`, which the holder of release 0.1.0 does not know.
     admits: bool | msgspec.UnsetType = msgspec.UNSET
 
 
@@ -103,7 +112,7 @@ _ENCODER = msgspec.json.Encoder()
 
 
 def decode(line: bytes) -> Request:
-    """Read a request. Raises msgspec.MsgspecError."""
+    """Decode a request. Raises msgspec.MsgspecError."""
     return decoded(_REQUEST, line)
 
 

@@ -1,4 +1,6 @@
-"""Files of the kernel and commands of the system, as the operations use them. A test gives another root and its own commands."""
+"""Access to kernel files and system commands for the operations of a volume export. Tests substitute another root and
+their own commands.
+"""
 
 from __future__ import annotations
 
@@ -10,16 +12,18 @@ from quorate.base import kernel
 
 from . import discovery, mapper
 
-COMMAND_SECONDS = 20.0  # a busy controller needs seconds to start a program
+COMMAND_SECONDS = 20.0  # A busy controller can take seconds to start a program.
 OUTPUT_CHARS_MAX = 300
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class StepFailed(Exception):
-    """A step has failed. One sentence says what did not work, and why."""
+    """A step of a volume export failed. The message is one sentence that says what failed, and why."""
 
 
 class System:
+    """Runs commands, and accesses files below `root`."""
+
     def __init__(self, root: Path = Path("/")) -> None:
         self.root = root
 
@@ -57,7 +61,7 @@ class System:
     def targets(
         self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float
     ) -> list[str] | None:
-        """Names of the iSCSI targets that are offered there to `initiator`; None: nobody answers."""
+        """Return the names of the iSCSI targets that a portal offers to `initiator`, or None if it does not answer."""
         try:
             return discovery.targets(address, port, initiator, reach_seconds, seconds)
         except OSError:
@@ -69,14 +73,14 @@ class System:
         return self.root / name.lstrip("/")
 
     def read(self, name: str) -> str:
-        """The text of a file, without the end of the line; "" where there is none."""
+        """Return the text of a file without the trailing newline, or "" if it cannot be read."""
         try:
             return self.path(name).read_text(errors="replace").strip()
         except OSError:
             return ""
 
     def write(self, name: str, value: str) -> None:
-        """Write a file in one piece, as configfs wants it."""
+        """Write a file with a single `write` call, as configfs requires."""
         try:
             descriptor = os.open(self.path(name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
             try:
@@ -87,7 +91,7 @@ class System:
             raise StepFailed(f"{value!r} cannot be written to {name}: {error.strerror}") from None
 
     def write_secret(self, name: str, value: str) -> None:
-        """Write as `write` does; the value is in no message."""
+        """Write a file like `write`, but keep the value out of error messages."""
         try:
             self.write(name, value)
         except StepFailed as failure:
@@ -97,20 +101,21 @@ class System:
         return self.path(name).exists()
 
     def list(self, name: str) -> list[str]:
-        """The names in a folder, sorted; empty where there is no such folder."""
+        """Return the sorted names in a directory, or [] if it does not exist."""
         try:
             return sorted(map(kernel.decode_name, os.listdir(self.path(name))))
         except OSError:
             return []
 
     def make(self, name: str) -> None:
+        """Create a directory and its parents. In configfs this creates an object."""
         try:
             self.path(name).mkdir(parents=True, exist_ok=True)
         except OSError as error:
             raise StepFailed(f"{name} cannot be made: {error.strerror}") from None
 
     def remove(self, name: str) -> None:
-        """Remove an object of configfs, with what the kernel has put into it. Nothing where there is none."""
+        """Remove a configfs object, with the files that the kernel has created in it. Do nothing if it does not exist."""
         try:
             self.path(name).rmdir()
         except FileNotFoundError:

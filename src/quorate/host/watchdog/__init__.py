@@ -1,1 +1,1 @@
-"""The watchdog: its device, and the process that feeds it."""
+"""The watchdog device, and the process that feeds it (the feeder)."""

@@ -1,4 +1,8 @@
-"""The feeder's watchdog over its life: it is armed, given the timeout that fits the promise, fed, handed over and disarmed."""
+"""The life cycle of the watchdog in the feeder process: arm it, set its timeout, feed it, hand it over, and disarm it.
+
+The timeout is derived from the node's promise, which is its commitment to the cluster to self-fence within a given
+time.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +20,13 @@ from quorate.model.watchdog_driver import expiries_to_reset
 from .device import Watchdog, WatchdogError, hand_over, open_watchdog
 
 _OPEN_AGAIN_NS = 5 * SECOND
-_STRIKES_NS = SECOND  # a watchdog is given so long beyond its time
+_STRIKES_NS = SECOND  # How long after its timeout a watchdog may take to reset the node.
 
 
 class ArmedWatchdog:
-    """The configured watchdog of a node, or none if `device` is None. The stamp tells other processes whether it is armed."""
+    """The configured watchdog of a node, or none if `device` is None. The liveness timestamp shows other processes
+    whether it is armed.
+    """
 
     def __init__(self, device: Path | None, longest_ms: int, stamp: StampWriter, log: Log) -> None:
         self._device = device
@@ -28,10 +34,10 @@ class ArmedWatchdog:
         self._stamp = stamp
         self._log = log
         self._watchdog: Watchdog | None = None
-        self._asked_ms = 0  # the timeout that the device was last asked for
+        self._asked_ms = 0  # The timeout that was last requested from the device.
         self._open_at = 0
         self._fed_at = 0
-        self.problem = ""  # why it is not armed, or cannot be fed
+        self.problem = ""  # Why the watchdog is not armed or cannot be fed.
 
     @property
     def name(self) -> str:
@@ -39,12 +45,12 @@ class ArmedWatchdog:
 
     @property
     def reset_ms(self) -> int:
-        """The time from the last feeding until the node has been reset, or 0 while nothing is armed."""
+        """Return the time from the last feeding until the node has been reset, or 0 while no watchdog is armed."""
         return 0 if self._watchdog is None else self._watchdog.timeout_ms * expiries_to_reset(self._watchdog.name)
 
     @property
     def is_unavailable(self) -> bool:
-        """Whether there is no watchdog to arm, as opposed to one that has not been tried yet."""
+        """Return whether there is no watchdog to arm, as opposed to one that has not been tried yet."""
         return self._watchdog is None and (self._device is None or bool(self.problem))
 
     @property
@@ -55,6 +61,7 @@ class ArmedWatchdog:
         )
 
     def take(self, watchdog: Watchdog, fed_at: int) -> None:
+        """Adopt an armed watchdog that an earlier feeder has handed over."""
         self._watchdog, self._fed_at = watchdog, fed_at
         self._stamp.stamp(clock.now(), ARMED)
 
@@ -62,7 +69,7 @@ class ArmedWatchdog:
         return hand_over(run, self._watchdog, self._fed_at)
 
     def missed_ms(self, now: int) -> int:
-        """Return the watchdog's time if it should have reset this node and has not, else 0."""
+        """Return `reset_ms` if the watchdog should have reset this node by now and has not, else 0."""
         return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _STRIKES_NS else 0
 
     def adjust(self, promise: Promise, fresh_ms: int, now: int) -> None:
@@ -89,9 +96,10 @@ class ArmedWatchdog:
             self._log.write("warning", "watchdog-slower", fields)
 
     def turn(self, now: int, *, feeds: bool) -> None:
+        """Update the liveness timestamp, and feed the watchdog if `feeds` is true."""
         if self._watchdog is None:
             return
-        self._stamp.stamp(now, ARMED)  # if it is not fed, it strikes all the more certainly
+        self._stamp.stamp(now, ARMED)  # The watchdog is armed whether or not it is fed.
         if not feeds:
             return
         self._fed_at = now
@@ -134,7 +142,7 @@ class ArmedWatchdog:
         self._report_problem("critical", f"{self.name}: {error.strerror or error}")
         if isinstance(
             error, ConnectionError
-        ):  # a simulated one that has gone; the kernel's stays, armed, and is fed again
+        ):  # A simulated watchdog has gone away. A kernel watchdog stays armed, and is fed again.
             self._watchdog, self._open_at = None, now + _OPEN_AGAIN_NS
             self._stamp.stamp(now, 0)
 

@@ -1,13 +1,15 @@
-"""A watchdog: what takes this machine down unless it is fed in time.
+"""Watchdog devices, which reset this machine unless they are fed in time.
 
-The kernel's (`/dev/watchdog`, hardware or the module softdog): opened, given its time-out by ioctl, fed by ioctl, and disarmed by the
-letter V before it is closed; closed without it, it strikes (magic close; where the driver's nowayout is set it strikes in any case). The
-kernel is asked first whether the driver can do the time: opened in vain, one with nowayout takes the machine down.
+A kernel watchdog (`/dev/watchdog`, hardware or the softdog module) is armed by opening it. Its timeout is set and it is
+fed by ioctl. Writing the character V before closing disarms it ("magic close"). If it is closed without the V, or if
+the driver has nowayout set, it resets the machine. So the driver's limits are checked before opening: a nowayout
+watchdog that turns out to be unusable would still reset the machine.
 
-An armed one can be handed to another process with its open descriptor: it is fed on, and never closed in between.
+An armed watchdog can be handed to another process as an open descriptor, so that it is never closed in between.
 
-A path that is a Unix socket is a simulated one, for machines that are namespaces or containers, whose watchdog is outside: it is told
-`T<milliseconds>\\n`, fed by `.`, disarmed by `V`, and must end the machine when the feeding stops or the connection ends without V.
+A path that is a Unix socket is a simulated watchdog, for nodes that are namespaces or containers and have their
+watchdog outside. It receives `T<milliseconds>` and a newline as its timeout, is fed with `.`, and is disarmed with `V`.
+It must kill the node when the feeding stops or the connection closes without a V.
 
 Source: the kernel's Documentation/watchdog/watchdog-api.rst.
 """
@@ -45,21 +47,20 @@ _CONNECT_SECONDS = 2.0
 
 
 class WatchdogError(Exception):
-    """The watchdog cannot be used: one sentence with the remedy."""
+    """The watchdog cannot be used. The message is one sentence and includes the remedy."""
 
 
 class Watchdog(Protocol):
-    """A watchdog that is armed. `name`: what it calls itself. `timeout_ms`: what it really waits. `stays`: why it strikes though it is
-    disarmed; "" if not."""
+    """An armed watchdog."""
 
-    name: str
-    timeout_ms: int
-    stays: str
+    name: str  # The identity that the device reports.
+    timeout_ms: int  # The timeout that is actually in effect.
+    stays: str  # Why it resets the machine even after it was disarmed; "" if it can be disarmed.
 
     def feed(self) -> None: ...
 
     def set_timeout(self, timeout_ms: int) -> None:
-        """Ask for another timeout, which also feeds it. The device may take a longer one. Raises OSError."""
+        """Request another timeout, which also feeds the watchdog. The device may choose a longer one. Raises OSError."""
 
     def disarm(self) -> None: ...
 
@@ -67,17 +68,17 @@ class Watchdog(Protocol):
 
 
 class Handed(msgspec.Struct, frozen=True):
-    """What a process says of an armed watchdog that it hands to another one. `fed_at`: BOOTTIME."""
+    """The description of an armed watchdog that is handed over to another process. The fields are as in `Watchdog`."""
 
     is_simulated: bool
     name: str
     timeout_ms: int
     stays: str
-    fed_at: int
+    fed_at: int  # When it was last fed (CLOCK_BOOTTIME).
 
 
 class KernelWatchdog:
-    """A watchdog device of the kernel, which is armed as soon as it is open."""
+    """A kernel watchdog device, which is armed as soon as it is open."""
 
     def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.DriverLimits) -> None:
         if problem := watchdog_driver.problem_of_time(driver, timeout_ms):
@@ -120,7 +121,9 @@ class KernelWatchdog:
             raise WatchdogError(f"{self._path}: {in_words(problem)}")
 
     def set_timeout(self, timeout_ms: int) -> None:
-        """Take the shortest timeout from `timeout_ms` on that the driver accepts. If it accepts none, the present one stays."""
+        """Set the shortest timeout of at least `timeout_ms` that the driver accepts. If it accepts none, the current
+        one stays.
+        """
         for wanted in range(watchdog_driver.seconds(timeout_ms), max(timeout_ms, self.timeout_ms) // 1000 + 1):
             try:
                 (given,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", wanted)))
@@ -152,6 +155,8 @@ class KernelWatchdog:
 
 
 class SimulatedWatchdog:
+    """A watchdog that is simulated by a process behind a Unix socket."""
+
     def __init__(self, path: Path, timeout_ms: int) -> None:
         self.name = f"simulated watchdog at {path}"
         self.timeout_ms = timeout_ms
@@ -193,7 +198,7 @@ class SimulatedWatchdog:
 
 
 def _driver(number: int) -> watchdog_driver.DriverLimits:
-    """What sysfs says of the driver of the device with this number."""
+    """Return the limits that sysfs reports for the driver of the device with this number."""
     directory = Path(watchdog_driver.directory(os.major(number), os.minor(number)))
     files = {}
     for name in watchdog_driver.FILES:
@@ -203,7 +208,7 @@ def _driver(number: int) -> watchdog_driver.DriverLimits:
 
 
 def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
-    """Open a watchdog, which is armed from now on. Raises WatchdogError."""
+    """Open a watchdog, which arms it. Raises WatchdogError."""
     try:
         found = os.stat(path)
         kind = found.st_mode
@@ -220,22 +225,25 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
     return KernelWatchdog(path, timeout_ms, _driver(found.st_rdev))
 
 
-# One feeder hands its armed watchdog to the next: the open descriptor goes over a socket, so the watchdog is never closed.
-# The next one listens. The former one sends the descriptor, and ends when it has heard that it has arrived. Where nobody answers it feeds
-# on; then both may do so until the supervisor ends one of them.
+# Handover from one feeder to the next. The open descriptor is passed over a socket, so the watchdog is never closed.
+# The new feeder listens; the old one sends the descriptor, and exits when the receipt is acknowledged. Without an
+# acknowledgement the old one keeps feeding, and both may then feed until the supervisor stops one of them.
 
 
-ORPHANED = signal.SIGUSR1  # to a feeder: its supervisor has ended, and services may still run
-HAND_OVER = signal.SIGUSR2  # to a feeder: another one listens
+ORPHANED = signal.SIGUSR1  # Tells a feeder that its supervisor has exited while services may still be running.
+HAND_OVER = signal.SIGUSR2  # Tells a feeder that its successor is listening.
 _NAME = "watchdog.next"
-_ANSWER_SECONDS = 0.5  # with the time since it was fed last, less than any watchdog waits
+# Together with the time since the last feeding, this is shorter than any watchdog timeout.
+_ANSWER_SECONDS = 0.5
 _LOOK_SECONDS = 0.02
 _BYTES_MAX = 4096
 _TAKEN, _NONE = b"+", b"-"
 
 
 def hand_over(run: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
-    """Whether another process has it from now on; None: none is armed yet."""
+    """Pass the watchdog to the next feeder, and return whether it acknowledged. `watchdog` is None if none is armed
+    yet.
+    """
     try:
         with sockets.connect(run / _NAME) as connection:
             connection.settimeout(_ANSWER_SECONDS)
@@ -251,8 +259,10 @@ def hand_over(run: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
 
 
 def take_over(run: Path) -> tuple[Watchdog, int] | None:
-    """Waits for the feeder that runs: its watchdog, and when it was fed last. None: it had armed none, or the supervisor says by `GO` that
-    it has ended."""
+    """Wait for the running feeder to hand over, and return its watchdog and the time of the last feeding.
+
+    Return None if it had not armed one, or if the supervisor signals with `GO` that it has exited.
+    """
     signal.pthread_sigmask(signal.SIG_BLOCK, {GO})
     path = run / _NAME
     try:

@@ -1,13 +1,17 @@
-"""The feeder: the process that keeps this node's promise to self-fence, with a watchdog if there is one.
+"""The feeder: the process that keeps this node's promise to self-fence, using a watchdog if there is one.
 
-It reads the manager's terms and the engine's renewals from shared memory, and does what `core/promises/feeding` decides. It also stops
-feeding when the process of a quorum disk is not healthy (`core/arbitration/disk`). It has real-time priority and touches no disk.
+The promise is the node's commitment to reset itself within a given time unless it is renewed. The feeder reads the
+manager's terms for the promise and the engine's renewals from shared memory, and does what `core/promises/feeding`
+decides. It also stops feeding when the process of a quorum disk is unhealthy (`core/arbitration/disk`). It has
+real-time priority and never accesses a disk.
 
-The watchdog is armed when the manager has given terms and every disk process has stamped: a node that cannot even start runs nothing. Only
-a clean departure disarms it (SIGTERM from the supervisor). If the feeder is killed, the watchdog stays armed and resets the node. At a
-reload the next feeder takes the armed watchdog over (`device.take_over`).
+The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
+because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor) disarms it.
+If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder takes over the armed
+watchdog (`device.take_over`).
 
-If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node itself.
+If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
+itself.
 """
 
 from __future__ import annotations
@@ -39,22 +43,23 @@ from .arming import ArmedWatchdog
 from .device import HAND_OVER, ORPHANED, Watchdog, take_over
 
 EXIT_CONFIGURATION = 78
-_WAKING_NS = SECOND  # for so long after a pause nothing is said of old stamps
-_RESET_NS = SECOND  # a command may take a moment to reset the node
-_SUCCESSION_NS = 30 * SECOND  # the terms that a feeder enforced so lately still hold for the next one
+# Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
+_WAKING_NS = SECOND
+_RESET_NS = SECOND  # A self-fence command may take a moment to reset the node.
+_SUCCESSION_NS = 30 * SECOND  # Terms that a feeder enforced this recently still apply to its successor.
 _PRIORITY = realtime.PRIORITY + 1
 
 
 class Watched(msgspec.Struct):
-    """A process whose stamp the feeder watches. `stale_ns`: a stamp that is older is no sign of life."""
+    """A process whose liveness timestamp the feeder watches."""
 
     name: str
     stamp: StampReader
-    stale_ns: int
+    stale_ns: int  # The process counts as hung if its timestamp is older than this.
     stamped_at: int = 0
 
     def lives(self, now: int) -> bool:
-        """One that has never stamped does not."""
+        """Return whether the timestamp is fresh. A process that has never written one is not alive."""
         read = self.stamp.read()
         if read is not None:
             self.stamped_at = read[1]
@@ -62,12 +67,12 @@ class Watched(msgspec.Struct):
 
 
 class Feeder:
-    """Keeps the node's promise. Call `turn(now)`, and again after `pause_ns(now)`; `close` disarms the watchdog."""
+    """Keeps the node's promise. Call `tick(now)`, and again after `pause_ns(now)`. `close` disarms the watchdog."""
 
     def __init__(
         self, device: Path | None, timeout_ms: int, watched: list[Watched], where: places.Places, log: Log, now: int
     ) -> None:
-        table(LANGUAGES[0], "watchdog")  # when a disk hangs, no file can be read
+        table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
         self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(where.run), 0), log)
         self._watched = watched
         self._log = log
@@ -81,16 +86,18 @@ class Feeder:
         self._has_terms = former is not None and 0 < former.checked_at > now - _SUCCESSION_NS
         self._enforcer = Enforcer(former if self._has_terms else None)
         self._is_late = False
-        self._silent = ""  # the disk processes that were reported as silent
+        self._silent = ""  # The names of the disk processes that were last logged as silent.
         self._silent_since = 0
         self.is_orphaned = False
 
     def take(self, watchdog: Watchdog, fed_at: int) -> None:
-        """Take over a watchdog that a former feeder has armed, and has last fed at `fed_at`."""
+        """Adopt a watchdog that an earlier feeder armed, and last fed at `fed_at`."""
         self._watchdog.take(watchdog, fed_at)
 
     def hand_over(self, run: Path) -> bool:
-        """Return whether another process has the watchdog from now on, and this one nothing more to do."""
+        """Hand the watchdog to the next feeder. Return True if that succeeded, so that this process has nothing left to
+        do.
+        """
         return self._watchdog.hand_over(run)
 
     @property
@@ -98,12 +105,14 @@ class Feeder:
         return self._watchdog.reset_ms > 0
 
     def pause_ns(self, now: int) -> int:
-        """Return the time until the next turn. It is shorter while the watchdog is not fed, because it may have little time left."""
+        """Return the time until the next tick. It is shorter while the watchdog is not being fed, because little of its
+        timeout may be left.
+        """
         is_urgent = self._silent_since or not self._has_terms
         return min(self._enforcer.pause_ns(now), URGENT_CHECK_NS if is_urgent else self._watchdog.feed_every_ns)
 
     def turn(self, now: int) -> bool:
-        """Feed the watchdog if the node may live on. Return whether the node must self-fence now."""
+        """Feed the watchdog if the node may keep running. Return whether the node must self-fence now."""
         if missed_ms := self._watchdog.missed_ms(now):
             return self._report_end("watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)})
         enforcer, is_healthy = self._enforcer, self._are_disks_healthy(now)
@@ -123,16 +132,20 @@ class Feeder:
         return False
 
     def is_needed(self, now: int) -> bool:
-        """Return whether a feeder whose supervisor has ended must stay, because nothing else would keep the promise.
+        """Return whether a feeder whose supervisor has exited must stay, because nothing else would keep the promise.
 
-        The kernel feeds a watchdog once more when its process exits, so the feeder also stays if that would be too late."""
+        The kernel feeds a watchdog once more when its process exits, so the feeder also stays if that would make the
+        reset too late.
+        """
         state = self._states.read()
         if self._enforcer.deadline is None or (state is not None and state.pid != os.getpid()):
             return False
         return not self.is_armed or self._enforcer.verdict(now) is not Verdict.FEED
 
     def close(self) -> None:
-        """Disarm the watchdog. This node has left the cluster: it may live, and the terms do not hold for the next feeder."""
+        """Disarm the watchdog. This node has left the cluster, so it may keep running, and the terms do not apply to
+        the next feeder.
+        """
         self._watchdog.disarm()
         self._state.write(self._enforcer.state(0))
 
@@ -148,7 +161,8 @@ class Feeder:
         promise = self._enforcer.choose(terms, self._renewals.read() or Renewals(), now)
         if is_healthy and not self.is_orphaned:
             self._watchdog.adjust(promise, terms.fresh_ms, now)
-        is_pending = not self.is_armed and not self._watchdog.is_unavailable  # it waits for a disk process
+        # Arming is waiting for a disk process.
+        is_pending = not self.is_armed and not self._watchdog.is_unavailable
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
 
     def _are_disks_healthy(self, now: int) -> bool:
@@ -165,7 +179,9 @@ class Feeder:
         return not silent
 
     def _report_lateness(self, age_ms: int, now: int) -> None:
-        """Log when half of the promised time has passed without a renewal. The log may hang on a disk, so nobody waits for it."""
+        """Log when half of the promised time has passed without a renewal. Logging may hang on a disk, so the feeder
+        does not wait for it.
+        """
         deadline = self._enforcer.deadline
         left_ms = 0 if deadline is None else (deadline - now) // MILLISECOND
         was_late, self._is_late = (
@@ -193,7 +209,7 @@ def watched_of(chosen: settings.Settings, where: places.Places) -> list[Watched]
 
 
 def run(chosen: settings.Settings, waits: bool = False) -> int:
-    """Run the feeder. `waits`: it first waits for the watchdog of the feeder that runs."""
+    """Run the feeder. With `waits`, first wait for the running feeder to hand over its watchdog."""
     where = places.places(chosen)
     log = Log(chosen.node, "watchdog", chosen.log_file)
     received: set[int] = set()
@@ -226,7 +242,7 @@ def run(chosen: settings.Settings, waits: bool = False) -> int:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    import argparse  # the supervisor has this module, too, and never asks for arguments
+    import argparse  # Imported late: the supervisor loads this module too, and never parses arguments.
 
     parser = argparse.ArgumentParser(prog="quorate-watchdog", description="The process that feeds a node's watchdog.")
     parser.add_argument("--config", help="quorate.toml of the node")

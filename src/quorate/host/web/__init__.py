@@ -1,1 +1,3 @@
-"""What every HTTP server of this project needs: a bounded entrance, rates, tokens by their hash, and the server itself."""
+"""Shared parts of this project's HTTP servers: connection limits, rate limits, token hashing, certificates, and the
+server itself.
+"""

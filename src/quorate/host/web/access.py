@@ -1,6 +1,6 @@
-"""Tokens by their hash, and how often somebody may ask. No input or output.
+"""Token hashing and rate limiting for the HTTP servers. This module does no I/O.
 
-Tokens are 32 random bytes, so that one SHA-256 is enough to keep them: there is nothing to guess.
+Tokens are 32 random bytes, so they cannot be guessed, and a single SHA-256 is enough for storing them.
 """
 
 from __future__ import annotations
@@ -27,13 +27,16 @@ def token_hash(token: str) -> str:
 
 
 def bearer(authorization: str) -> str:
-    """The token of the header `Bearer TOKEN`; "" where there is none that could be one."""
+    """Return the token from an Authorization header of the form `Bearer TOKEN`, or "" if there is no plausible token."""
     scheme, _, token = authorization.partition(" ")
     return token.strip() if scheme.lower() == "bearer" and len(token) <= TOKEN_CHARACTERS_MAX else ""
 
 
 def network_of(address: str) -> str:
-    """The name under which strangers are counted. An IPv6 address stands for its network: every machine has as many there as it likes."""
+    """Return the key under which anonymous clients from this address are counted.
+
+    An IPv6 address is reduced to its /64 network, because a machine can use any number of addresses in it.
+    """
     try:
         found = ipaddress.IPv6Address(address.partition("%")[0])
     except ValueError:
@@ -47,7 +50,7 @@ class _Bucket(msgspec.Struct):
 
 
 class Rates:
-    """A token bucket for each key; the least recently used are forgotten beyond `BUCKETS_MAX`."""
+    """A token bucket for each key. Beyond `BUCKETS_MAX` keys, the least recently used bucket is dropped."""
 
     def __init__(self) -> None:
         self._buckets: OrderedDict[str, _Bucket] = OrderedDict()

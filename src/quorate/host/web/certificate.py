@@ -1,4 +1,4 @@
-"""Certificates that this project makes itself: with everything that the strictest client asks for."""
+"""Create the TLS certificates that quorate issues itself, with all extensions that the strictest clients require."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class KeyPair(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def general_name(text: str) -> x509.GeneralName:
-    """A host name or an address, as a certificate names it. Raises `ValueError`."""
+    """Return a host name or IP address as a subject alternative name. Raises `ValueError`."""
     try:
         return x509.IPAddress(ipaddress.ip_address(text))
     except ValueError:
@@ -40,12 +40,15 @@ def make(
     signs_others: bool = False,
     signed_by: KeyPair | None = None,
 ) -> KeyPair:
-    """Make a certificate and its key. `names`: host names and addresses of a server; none for an authority. `signed_by` None: by itself.
-    Raises `ValueError`."""
+    """Create a certificate and its key.
+
+    `names` are the host names and addresses of a server; a certificate authority has none. If `signed_by` is None, the
+    certificate is self-signed. Raises `ValueError`.
+    """
     secret = ec.generate_private_key(ec.SECP256R1())
     public = secret.public_key()
     title = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject[:64])])
-    begin = datetime.datetime.fromtimestamp(now - _DAY, tz=datetime.UTC)  # clients' clocks may be behind
+    begin = datetime.datetime.fromtimestamp(now - _DAY, tz=datetime.UTC)  # The clocks of clients may be behind.
     authority = None if signed_by is None else x509.load_pem_x509_certificate(signed_by.certificate.encode())
     signer = secret if signed_by is None else load_pem_private_key(signed_by.key.encode(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
@@ -89,7 +92,9 @@ def _usage(signs_others: bool) -> x509.KeyUsage:
 
 
 def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] = (), authority: str = "") -> bool:
-    """Whether another has to take its place: it ends soon, names others, or another authority signed it."""
+    """Return whether a certificate must be replaced: it expires within `left_days`, has other names, or was signed by
+    another authority.
+    """
     try:
         found = x509.load_pem_x509_certificate(certificate.encode())
         if names and set(found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value) != set(
@@ -98,6 +103,6 @@ def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] =
             return True
         if authority:
             found.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.encode()))
-    except Exception:  # whatever it is, it is none of ours
+    except Exception:  # Whatever the error, this is not a valid certificate of ours.
         return True
     return now > found.not_valid_after_utc.timestamp() - left_days * _DAY

@@ -1,4 +1,8 @@
-"""Who may be connected to a server. Strangers compete only with strangers: who has proved who he is keeps his place."""
+"""A listening socket that limits the connections to an HTTP server.
+
+Anonymous clients compete for connections only with each other, so that a client that has authenticated keeps its
+connection.
+"""
 
 from __future__ import annotations
 
@@ -16,23 +20,22 @@ from quorate.model.ids import SECOND
 
 from .access import network_of
 
-SILENT_NS = 10 * SECOND  # for so long a stranger may say nothing, the handshake of TLS included
-STRANGERS_PART = 4  # of all places, strangers have at least one in so many
-AT_ONCE = 8  # let in before those who are there are read again
-_KNOWN_AS = "known-as"  # in the state of a request
+SILENT_NS = 10 * SECOND  # How long an anonymous client may stay silent, including the TLS handshake.
+STRANGERS_PART = 4  # Anonymous clients get at least one in this many connection slots.
+AT_ONCE = 8  # How many connections are accepted before the existing ones are read again.
+_KNOWN_AS = "known-as"  # A key in the ASGI state of a request.
 
 
 class _Guest(msgspec.Struct, eq=False):
-    """A connection that was let in. `client`: who it is, once that is proved. `is_asking`: the head of a request has come, and not all of
-    its answer has gone."""
+    """An accepted connection."""
 
     connection: socket.socket
     host: str
     network: str
     since: int
-    client: str = ""
+    client: str = ""  # The client's identity, once it has authenticated.
     is_heard: bool = False
-    is_asking: bool = False
+    is_asking: bool = False  # The head of a request has arrived, and the response has not been sent completely.
 
     def end(self) -> None:
         with contextlib.suppress(OSError):
@@ -40,12 +43,15 @@ class _Guest(msgspec.Struct, eq=False):
 
 
 class Entrance(socket.socket):
-    """A listening socket that lets in `connections_max` at most, and `each_max` strangers of one address.
+    """A listening socket that admits at most `connections_max` connections, and at most `each_max` anonymous ones from
+    one address.
 
-    For one stranger more, the network that has most strangers loses its oldest: one that asks nothing, unless more of them are asking. So
-    nobody is kept out by those who say nothing, nor by those who never begin the handshake of TLS, and who has asked something keeps his
-    place until it is known who he is. One who is known loses his place only where known clients have taken nearly all: then the
-    client that has most loses his oldest connection.
+    To admit one more, the network with the most anonymous connections loses its oldest idle one, or its oldest busy one
+    if most of them have a request pending. So clients that stay silent or never start the TLS handshake cannot lock
+    anyone out, and a client that has sent a request keeps its connection until it is identified.
+
+    An authenticated client loses a connection only if authenticated clients hold nearly all slots. Then the client with
+    the most connections loses its oldest.
     """
 
     connections_max = 0
@@ -53,11 +59,15 @@ class Entrance(socket.socket):
 
     def __init__(self, *given: int) -> None:
         super().__init__(*given)
-        self._guests: dict[Any, _Guest] = {}  # by the other end's address and port; the oldest first
+        self._guests: dict[Any, _Guest] = {}  # By the peer's address and port, oldest first.
         self._let_in_now = 0
 
     def accept(self) -> tuple[socket.socket, Any]:
-        """An event loop accepts until nobody waits, and reads nobody meanwhile: so it is told after some that nobody waits."""
+        """Accept a connection, and close another if a limit is reached.
+
+        An event loop accepts until the backlog is empty, and reads nothing meanwhile. So after each batch this reports
+        an empty backlog.
+        """
         if self._let_in_now >= AT_ONCE and not self.getblocking():
             self._let_in_now = 0
             raise BlockingIOError
@@ -84,22 +94,22 @@ class Entrance(socket.socket):
         return connection, address
 
     def heard(self, address: object) -> None:
-        """A whole head of a request has come from there."""
+        """Record that the complete head of a request has arrived from this address."""
         if (guest := self._guests.get(address)) is not None:
             guest.is_heard = guest.is_asking = True
 
     def answered(self, address: object) -> None:
-        """Note that all requests from this address have been answered."""
+        """Record that all requests from this address have been answered."""
         if (guest := self._guests.get(address)) is not None:
             guest.is_asking = False
 
     def know(self, address: object, client: str) -> None:
-        """Who is connected from there has proved who he is."""
+        """Record that the connection from this address has authenticated as `client`."""
         if (guest := self._guests.get(address)) is not None:
             guest.client = client
 
     def tend(self) -> None:
-        """End those who say nothing."""
+        """Close the connections that have sent no request within `SILENT_NS`."""
         latest = clock.now() - SILENT_NS
         for address, guest in list(self._guests.items()):
             if not guest.is_heard and guest.since < latest:
@@ -109,7 +119,7 @@ class Entrance(socket.socket):
     def _present(self) -> list[_Guest]:
         self._guests = {
             address: guest for address, guest in self._guests.items() if guest.connection.fileno() >= 0
-        }  # others are closed
+        }  # The others have been closed.
         return list(self._guests.values())
 
     def _end_stranger(self, crowd: list[_Guest]) -> None:
@@ -123,12 +133,14 @@ class Entrance(socket.socket):
 
 
 def bind(address: str, port: int, connections_max: int = 0, each_max: int = 0) -> Entrance:
-    """An entrance as `let_in` makes it, on a new socket. Raises `OSError`."""
+    """Return a `LimitedListener` on a new socket, with the limits described in `let_in`. Raises `OSError`."""
     return let_in(bound(address, port), connections_max, each_max)
 
 
 def let_in(listening: socket.socket, connections_max: int, each_max: int = 0) -> Entrance:
-    """An entrance on a socket that listens already. `each_max`: of one address; 0: as many as there may be."""
+    """Wrap a socket that is already listening. `per_address_max` limits the anonymous connections of one address; 0
+    means `connections_max`.
+    """
     entrance = Entrance(listening.family, listening.type, listening.proto, listening.detach())
     entrance.connections_max = connections_max
     entrance.each_max = each_max or connections_max
@@ -136,7 +148,7 @@ def let_in(listening: socket.socket, connections_max: int, each_max: int = 0) ->
 
 
 def offer(state: MutableMapping[str, Any], entrances: list[Entrance], address: object) -> None:
-    """Put the way to the entrances into the state of a request, so that `greet` finds it."""
+    """Store a callback to the listeners in the state of a request, for `mark_authenticated` to use."""
 
     def known_as(client: str) -> None:
         for entrance in entrances:
@@ -146,6 +158,8 @@ def offer(state: MutableMapping[str, Any], entrances: list[Entrance], address: o
 
 
 def greet(scope: MutableMapping[str, Any], client: str) -> None:
-    """The connection of this request is that of a client who has proved who he is, and has a place of his own from now on."""
+    """Mark the connection of this request as belonging to an authenticated client, so that anonymous clients no longer
+    displace it.
+    """
     if (known_as := scope.get("state", {}).get(_KNOWN_AS)) is not None:
         known_as(client)

@@ -1,4 +1,4 @@
-"""Applies the authorization table to the routes of an HTTP server."""
+"""Apply the authorization table to the routes of an HTTP server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The methods that an address of a server takes, for the header `Allow` of a refusal (RFC 9110, 15.5.6)."""
+"""Build the `Allow` header of a 405 response, which lists the methods that a URL accepts (RFC 9110, 15.5.6)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from starlette.routing import Match, Route
 
 
 def allowed(request: Request) -> str:
-    """The header `Allow`, from all routes of the address: the framework knows only the first one that has another method."""
+    """Return the `Allow` header for all routes of the request's URL. The framework itself considers only the first
+    route with another method.
+    """
     routes = [
         route
         for route in request.app.routes

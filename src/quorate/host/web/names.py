@@ -1,4 +1,4 @@
-"""The names and addresses by which this node's console may be called."""
+"""The host names and addresses under which this node's web console may be reached."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorate.model.settings import SerialLink, Settings
 
 
 def names_of(chosen: Settings) -> tuple[str, ...]:
-    """The first one is what links begin with. In lower case."""
+    """Return the console's names and addresses in lower case. Links use the first one."""
     own = [
         link.addresses[chosen.node]
         for link in chosen.links
@@ -35,6 +35,7 @@ def _listening(chosen: Settings) -> list[str]:
 
 
 def address_of(chosen: Settings, name: str) -> str:
+    """Return the base URL of the console under one of its names."""
     assert chosen.console.listen is not None
     scheme = "http" if chosen.console.is_plain else "https"
     return f"{scheme}://{f'[{name}]' if ':' in name else name}:{chosen.console.listen[1]}"

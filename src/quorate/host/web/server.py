@@ -1,4 +1,8 @@
-"""One HTTP server of a process that may have several: bounded, without signals of its own, with a certificate that may be renewed."""
+"""An HTTP server based on uvicorn, for a process that may run several.
+
+It limits the size and duration of requests, installs no signal handlers, and reloads its certificate when that is
+renewed.
+"""
 
 from __future__ import annotations
 
@@ -21,33 +25,38 @@ from .entrance import Entrance, offer
 from .entrance import bind as bind
 from .entrance import let_in as let_in
 
-# What a stranger may make a server hold for one connection: the head of a request is bounded in bytes and in time.
-# A head that a proxy before us could read in another way than we do is refused (RFC 9112, 3.2 and 11.2), most of them by the parser.
+# The head of a request is limited in size and time, which bounds what an anonymous client can make the server hold per
+# connection. A head that a proxy in front of the server could interpret differently is refused (RFC 9112, 3.2 and
+# 11.2), in most cases by the parser.
 
 
 HEAD_BYTES_MAX = 16_384
 HEAD_SECONDS_MAX = 10.0
-BODY_SECONDS_MAX = 15.0  # after the head: longer than the interface waits, which answers then
-_CUT = "cut"  # in the state of a request
+# Counted from the end of the head. It is longer than the application's own timeout, so that the application can answer
+# first.
+BODY_SECONDS_MAX = 15.0
+_CUT = "cut"  # A key in the ASGI state of a request.
 _ONCE = (b"host", b"authorization")
 
 
 class Ambiguous(Exception):
-    """The head of a request can be read in two ways. The text is for who sent it."""
+    """The head of a request can be interpreted in two ways. The message is sent to the client."""
 
 
 def cut(scope: MutableMapping[str, Any]) -> None:
-    """End the connection of this request at once: its client does not read."""
+    """Abort the connection of this request, because its client is not reading."""
     scope["state"][_CUT]()
 
 
 class BoundedProtocol(HttpToolsProtocol):
-    """A connection whose next request has not told all its headers, and then its body, within the bounds is cut: also where nobody reads
-    the body, since the request was answered without it."""
+    """An HTTP connection that is aborted if the headers or the body of a request do not arrive within the limits.
+
+    This also applies if the request was answered without reading the body.
+    """
 
     _head_bytes = 0
     _is_in_head = True
-    _mistake = ""  # why the request is refused
+    _mistake = ""
     _timer: asyncio.TimerHandle | None = None
 
     def __init__(self, *, entrances: list[Entrance], **given: Any) -> None:  # noqa: ANN401 - uvicorn's own
@@ -73,7 +82,7 @@ class BoundedProtocol(HttpToolsProtocol):
             self._check_head()
         except Ambiguous as error:
             self._mistake = str(error)
-            raise  # to the parser, which ends with it
+            raise  # This makes the parser fail.
         for entrance in self._entrances:
             entrance.heard(self.client)
         if any(name in (b"content-length", b"transfer-encoding") for name, _ in self.headers):
@@ -92,14 +101,17 @@ class BoundedProtocol(HttpToolsProtocol):
         super().on_response_complete()
 
     def _acknowledge(self) -> None:
-        """Have the kernel acknowledge the head of a request at once. Many clients send the body apart, and only when the head is
-        acknowledged: the kernel waits 40 ms with that."""
+        """Make the kernel acknowledge the head of a request at once.
+
+        Many clients send the body separately, and only after the head is acknowledged, which the kernel would delay by
+        40 ms.
+        """
         if (connection := self.transport.get_extra_info("socket")) is not None:
-            with contextlib.suppress(OSError):  # it has just ended
+            with contextlib.suppress(OSError):  # The connection has just closed.
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
 
     def _check_head(self) -> None:
-        """Check that the head of a request can be read in one way only. Raises Ambiguous."""
+        """Check that the head of a request can be interpreted in only one way. Raises AmbiguousRequest."""
         names = [name for name, _ in self.headers]
         for name in _ONCE:
             if names.count(name) > 1:
@@ -110,7 +122,8 @@ class BoundedProtocol(HttpToolsProtocol):
         if version == "1.1" and b"host" not in names:
             raise Ambiguous("This request has no header `Host`: HTTP/1.1 wants one.")
         if not self.url.startswith((b"/", b"*")) and (called := httptools.parse_url(self.url)).host:
-            host = called.host + (b":%d" % called.port if called.port else b"")  # it counts instead of the header
+            # The host in an absolute URL overrides the header.
+            host = called.host + (b":%d" % called.port if called.port else b"")
             self.headers[:] = [(b"host", host), *(each for each in self.headers if each[0] != b"host")]
 
     def send_400_response(self, msg: str) -> None:
@@ -140,12 +153,15 @@ class BoundedProtocol(HttpToolsProtocol):
 
 KEEP_ALIVE_SECONDS = 60
 END_SECONDS = 5
-TICKS_PER_SECOND = 10  # uvicorn's
+TICKS_PER_SECOND = 10  # The rate at which uvicorn calls `on_tick`.
 
 
 class Server(uvicorn.Server):
-    """A web server that takes up renewed certificates. `files`: certificate and key, whose renewal is noticed. `complain`: told why renewed
-    ones cannot be used. `checks_time`: of them."""
+    """A web server that reloads renewed certificates.
+
+    `files` are the certificate and key files to watch. `report_error` is called with the reason if renewed files cannot
+    be used. `checks_time` says whether their validity period is checked.
+    """
 
     def __init__(
         self, config: uvicorn.Config, files: tuple[str, str], complain: Callable[[str], None], *, checks_time: bool
@@ -154,7 +170,7 @@ class Server(uvicorn.Server):
         self._files = files
         self._complain = complain
         self._checks_time = checks_time
-        self._changed_at: list[int] = []  # certificate and key
+        self._changed_at: list[int] = []  # The modification times of the certificate and the key.
         self._entrances: list[Entrance] = []
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
@@ -177,7 +193,7 @@ class Server(uvicorn.Server):
                 self._changed_at = changed_at
                 tls.renew(context, *self._files, checks_time=self._checks_time)
         except OSError:
-            return  # it is being replaced
+            return  # The file is being replaced.
         except tls.TlsError as error:
             self._complain(f"{error}; until then the former certificate is presented")
 
@@ -194,7 +210,7 @@ def make_server(
     *,
     checks_time: bool = True,
 ) -> Server:
-    """Make a server for an application. Without a context: plain HTTP."""
+    """Create a server for an ASGI application. Without a TLS context it serves plain HTTP."""
     chosen = uvicorn.Config(
         application,
         loop="asyncio",
@@ -211,6 +227,6 @@ def make_server(
         timeout_graceful_shutdown=END_SECONDS,
     )
     chosen.load()
-    chosen.ssl = context  # made by the caller, so that its mistakes are told in our words
+    chosen.ssl = context  # The caller creates the context, so that errors get quorate's own messages.
     chosen.loaded = True
     return Server(chosen, files, complain, checks_time=checks_time)

@@ -1,4 +1,4 @@
-"""Cluster stacks that can be put on a laboratory's nodes: this project's, with either group layer."""
+"""The cluster stacks that can run on a lab's nodes: quorate with its built-in heartbeat engine, or with Corosync."""
 
 from .configuration import FLOATING, Configuration, web_server_files
 from .quorate import QuorateCorosyncStack, QuorateStack

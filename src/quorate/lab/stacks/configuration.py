@@ -1,5 +1,6 @@
-"""The cluster configurations of the demonstration, the cluster tests and the measurements, as CIB XML. The same for
-each stack."""
+"""The cluster configurations for the demonstration, the cluster tests and the benchmarks, as CIB XML. They are the same
+for every stack.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ from xml.sax.saxutils import quoteattr
 
 import msgspec
 
-FLOATING = "10.77.0.100"
+FLOATING = "10.77.0.100"  # The virtual IP (floating IP) of the service.
 
 NGINX = """\
 user www-data;
@@ -27,7 +28,7 @@ http {
 
 
 def web_server_files() -> dict[str, tuple[str, int]]:
-    """A web server that answers with its node's name."""
+    """Return the files of an nginx server that answers with the name of its node."""
     return {"/etc/nginx/nginx.conf": (NGINX, 0o644)}
 
 
@@ -44,7 +45,9 @@ def nvpairs(owner: str, values: Mapping[str, str]) -> str:
 def primitive(
     id: str, agent: str, params: Mapping[str, str] | None = None, operations: Sequence[tuple[str, str, str]] = ()
 ) -> str:
-    """The XML of a primitive. `agent` is class:provider:type or class:type; operations are (name, interval, timeout)."""
+    """Return the XML of a primitive. `agent` is class:provider:type or class:type. Each operation is (name, interval,
+    timeout).
+    """
     parts = agent.split(":")
     provider = f' provider="{parts[1]}"' if len(parts) == 3 else ""
     body = ""
@@ -59,7 +62,7 @@ def primitive(
 
 
 class Configuration(msgspec.Struct, frozen=True, kw_only=True):
-    """Sections of a CIB; `xml()` is the inside of <configuration> without the nodes."""
+    """The contents of a CIB's <configuration>, without the nodes. `sections()` returns the XML of each section."""
 
     properties: dict[str, str]
     resources: tuple[str, ...] = ()
@@ -78,14 +81,18 @@ class Configuration(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def power(nodes: Sequence[str]) -> str:
+    """Return the primitive of the lab's fence device."""
     return primitive(
         "power", "stonith:fence_laboratory", {"pcmk_host_list": " ".join(nodes)}, [("monitor", "60s", "20s")]
     )
 
 
 def first_configuration(nodes: Sequence[str]) -> str:
-    """What docs/install.md configures before the first service: without a fence device none would start, and without stickiness it would
-    go back to a node that returns."""
+    """Return what docs/install.md configures before the first service.
+
+    Without a fence device no service would start, and without stickiness a service would fail back to a node that
+    returns.
+    """
     defaults = nvpairs("rsc-options", {"resource-stickiness": "100"})
     return (
         f"<configuration><resources>{power(nodes)}</resources>"
@@ -109,7 +116,7 @@ def server() -> str:
 
 
 def plain_server() -> str:
-    """A web server that is there wherever Python and the resource agents are."""
+    """Return the primitive of a web server that needs only Python and the resource agents."""
     options = "-m http.server 80 --directory /var/lib/web"
     given = {
         "binfile": "/usr/bin/python3",
@@ -129,7 +136,9 @@ def properties(nodes: Sequence[str]) -> dict[str, str]:
 
 
 def web(nodes: Sequence[str], web_server: str | None = None) -> Configuration:
-    """A floating address and a web server as a group, with power fencing. `web_server`: another primitive than nginx."""
+    """Return a group of a virtual IP and a web server, with power fencing. `web_server` is a primitive to use instead
+    of nginx.
+    """
     return Configuration(
         properties=properties(nodes),
         resources=(power(nodes), f'<group id="web">{address()}{web_server or server()}</group>'),
@@ -138,7 +147,7 @@ def web(nodes: Sequence[str], web_server: str | None = None) -> Configuration:
 
 
 def address_on_servers(nodes: Sequence[str]) -> Configuration:
-    """A web server on every node (a clone) and a floating address that goes where one runs."""
+    """Return a web server cloned to every node, and a virtual IP that is colocated with it."""
     return Configuration(
         properties=properties(nodes),
         resources=(power(nodes), f'<clone id="servers">{server()}</clone>', address()),
@@ -161,5 +170,5 @@ def dummies(nodes: Sequence[str], count: int, interval: str = "10s") -> Configur
     )
 
 
-# The moved-by-hand measurements and some tests call these commands on either stack.
+# The ids of the resources in the `web` group, on either stack. Used by the manual-move benchmarks and by some tests.
 WEB_RESOURCES = ("address", "server")

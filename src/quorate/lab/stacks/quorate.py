@@ -1,4 +1,4 @@
-"""This project's own stack, from the installation that runs, with its own engine or with Corosync."""
+"""Runs quorate on a lab's nodes, from the installation that is running now, with the built-in engine or with Corosync."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from .stack import FENCE_AGENT, Stack, StackError
 
 BIN = os.path.dirname(sys.executable)
 PACKAGES = Path(__file__).resolve().parents[3]
-SOURCE = PACKAGES.parent if PACKAGES.name == "src" else PACKAGES  # of a checkout all
+SOURCE = PACKAGES.parent if PACKAGES.name == "src" else PACKAGES  # For a checkout, the whole source tree.
 
 
 SYSTEM_LOG = str(Path(__file__).parents[1] / "system_log.py")
-HOME = "/var/lib/home"  # of root, on the node's own disk: programs keep their history there
-SYSTEMCTL = "/etc/laboratory/systemctl"  # crmsh, hints and manuals call it
+HOME = "/var/lib/home"  # Root's home, on the node's own disk, because programs keep their history there.
+SYSTEMCTL = "/etc/laboratory/systemctl"  # crmsh, hints and manuals call systemctl.
 
 
 class QuorateStack(Stack):
@@ -54,8 +54,11 @@ class QuorateStack(Stack):
         files: dict[str, tuple[str, int]] | None = None,
         as_real: bool = False,
     ) -> Plan:
-        """The plan of a laboratory that runs this stack. `as_real`: with the settings that `quorate init` would write, a system log and a
-        systemctl. Without, a node that boots alone starts services, which most tests want."""
+        """Return the plan of a lab that runs this stack.
+
+        With `as_real`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
+        Without it, a node that boots alone starts services, which is what most tests want.
+        """
         empty = Plan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [
             'cluster = "laboratory"',
@@ -89,7 +92,7 @@ class QuorateStack(Stack):
                 "baud = 115200",
                 f"devices = {{ {devices} }}",
             ]
-        # Corosync's own commands stay where they are: ours under these names stand earlier in PATH.
+        # Corosync's own commands stay in place. Quorate's commands of the same names come earlier in PATH.
         commands = [name for name in sorted(COMMANDS) if not name.startswith("corosync-")]
         environment = {
             "PATH": f"{command_directory()}:{PATH}",
@@ -114,7 +117,7 @@ class QuorateStack(Stack):
             },
             keep_paths=(str(SOURCE), sys.prefix, sys.base_prefix),
             environment=environment,
-            # Agents call some commands by the absolute path of the distribution.
+            # Agents call some commands by the distribution's absolute path.
             sbin={
                 "fence_laboratory": FENCE_AGENT,
                 **{name: f"{BIN}/{name}" for name in commands},

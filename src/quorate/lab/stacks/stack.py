@@ -1,4 +1,6 @@
-"""What a stack must be able to do for demonstrations, tests and measurements, whatever it is made of."""
+"""The interface that demonstrations, tests and benchmarks use to control any cluster stack in a lab, with helpers that
+poll its status.
+"""
 
 from __future__ import annotations
 
@@ -21,17 +23,19 @@ FENCE_AGENT = str(shipped("fence") / "fence_laboratory")
 
 
 class StackError(Exception):
-    """The stack did not do what was waited for; the text says what was seen instead."""
+    """The stack did not reach the expected state. The message says what was seen instead."""
 
 
 class Stack(ABC):
+    """A cluster stack that can run on a lab's nodes and that provides `cibadmin` and `crm_mon`."""
+
     name: str
-    manager: tuple[str, ...]  # words of the manager's command line, and of the group layer's
-    engine: tuple[str, ...]
+    manager: tuple[str, ...]  # Strings that identify the manager's process by its command line.
+    engine: tuple[str, ...]  # The same for the group communication engine.
 
     @abstractmethod
     def missing(self) -> str | None:
-        """What must be installed for it, as a sentence, or None."""
+        """Return a sentence that says what must be installed for this stack, or None."""
 
     @abstractmethod
     def plan(
@@ -56,7 +60,7 @@ class Stack(ABC):
         self.until("the configuration is accepted", lambda: lab.run(node, command), timeout=30)
 
     def status(self, lab: Laboratory, node: str) -> ElementTree.Element:
-        """crm_mon's XML as the node sees the cluster."""
+        """Return the XML output of `crm_mon` on a node."""
         done = lab.run(node, ["crm_mon", "--one-shot", "--output-as=xml"], timeout=20)
         return ElementTree.fromstring(done.stdout)
 
@@ -72,7 +76,7 @@ class Stack(ABC):
         }
 
     def running(self, lab: Laboratory, node: str) -> dict[str, set[str]]:
-        """Resource -> the nodes it is active on, as the node sees it."""
+        """Return, for each resource, the nodes that it is active on, as `node` sees it."""
         return self._running(self.status(lab, node))
 
     @staticmethod
@@ -86,9 +90,13 @@ class Stack(ABC):
         return found
 
     def until(self, what: str, ask: Callable[[], T], timeout: float = 60, step: float = 0.1, grows: bool = True) -> T:
-        """Ask until the answer is true; commands that fail meanwhile count as false. `timeout`: at least `PATIENCE_SECONDS` are
-        given. `step`: the pause between two questions. It grows to a tenth of the time waited, up to a second, since most
-        questions start a command."""
+        """Poll `ask` until it returns a true value, and return that value. A command that fails in the meantime counts
+        as false.
+
+        `what` describes the condition for the error message. `timeout` is raised to at least `PATIENCE_SECONDS`. `step`
+        is the pause between polls. With `grows`, the pause grows to a tenth of the time waited, up to a second, because
+        most polls start a command.
+        """
         timeout = max(timeout, PATIENCE_SECONDS)
         began = boottime_ns()
         while True:
@@ -105,11 +113,14 @@ class Stack(ABC):
             time.sleep(max(step, min(waited / 10, 1.0)) if grows else step)
 
     def all_online(self, lab: Laboratory, nodes: Sequence[str] | None = None, timeout: float = 90) -> None:
+        """Wait until `nodes` (by default all nodes) are online."""
         wanted = set(nodes or lab.plan.nodes)
         viewer = sorted(wanted)[0]
         self.until(f"{' '.join(sorted(wanted))} online", lambda: self.online(lab, viewer) >= wanted, timeout)
 
     def runs(self, lab: Laboratory, viewer: str, resources: Sequence[str], timeout: float = 60) -> None:
+        """Wait until the node `viewer` sees all `resources` running."""
+
         def ask() -> bool:
             running = self.running(lab, viewer)
             return all(running.get(each) for each in resources)
@@ -117,9 +128,12 @@ class Stack(ABC):
         self.until(f"{' '.join(resources)} running", ask, timeout)
 
     def settled(self, lab: Laboratory, nodes: Sequence[str], resources: Sequence[str], timeout: float = 150) -> None:
-        """Wait until the cluster is settled, all at one look: the nodes online and each with its group layer (one whose was just killed
-        counts as online while its grace lasts), no fencing under way, the resources running. What a fencing that was still owed switches
-        off meanwhile is switched on again."""
+        """Wait until a single poll finds the nodes online, each with its engine running, no fencing pending, and the
+        resources running.
+
+        The engine is checked separately, because a node whose engine was just killed counts as online during its grace
+        period. A node that a late fencing powers off in the meantime is powered on again.
+        """
 
         def look() -> bool:
             lab.power_on(*nodes)

@@ -1,4 +1,5 @@
-"""Who may send which request on which socket, and how much each user may hold there.
+"""Authorization: who may send which request on which socket, and the per-user limits there.
 
-`rules` has the types, and `table` is the one authorization table. Servers consult it, and docs/access.md is generated from it.
+`rules` defines the types, and `table` is the single authorization table. Servers consult it, and docs/access.md is
+generated from it.
 """

@@ -9,19 +9,19 @@ import msgspec
 
 
 class Role(enum.Enum):
-    """What the sender of a request is to the socket that receives it. The value is its name in docs/access.md."""
+    """The role of a request's sender on the socket that receives it. The value is the role's name in docs/access.md."""
 
-    ROOT = "root"  # or the user who runs the server, where that is not root
-    MEMBER = "unrestricted member"  # of haclient: hacluster, and all members while ACLs are off
-    RESTRICTED = "restricted member"  # of haclient, while ACLs are on or not known
-    SERVICE = "its client process"  # the unprivileged process of quorate for which the socket exists
-    ALLOWED = "user in `allow`"  # of the table [store] in quorate.toml
-    AUTHENTICATED = "holder of the credential"  # on a network: the sender has proved the socket's `credential`
+    ROOT = "root"  # Also the user who runs the server, if that is not root.
+    MEMBER = "unrestricted member"  # A member of haclient: hacluster, and every member while ACLs are off.
+    RESTRICTED = "restricted member"  # A member of haclient while ACLs are on or their state is unknown.
+    SERVICE = "its client process"  # The unprivileged quorate process for which the socket exists.
+    ALLOWED = "user in `allow`"  # A user listed in `allow` under [store] in quorate.toml.
+    AUTHENTICATED = "holder of the credential"  # A network client that has presented the socket's `credential`.
     OTHER = "anybody else"
 
 
 class Share(enum.Enum):
-    """What a restricted member gets of a request."""
+    """How far a restricted member may use a request. "The lists" in the values are the ACLs."""
 
     READABLE = "what the lists let them read"
     WRITABLE = "what the lists let them write"
@@ -31,19 +31,19 @@ class Share(enum.Enum):
 
 
 class Rule(msgspec.Struct, frozen=True):
-    """Who may send one type of request. `what` describes the request. The server applies `share` after `roles` has let the request in."""
+    """The roles that may send one type of request."""
 
-    what: str
+    what: str  # A description of the request.
     roles: frozenset[Role]
-    share: Share = Share.NOTHING
+    share: Share = Share.NOTHING  # Applied by the server after `roles` has admitted the request.
 
 
 class Limit(msgspec.Struct, frozen=True, kw_only=True):
-    """How much of one thing the users of a socket may hold. Other users can never take all that root may have."""
+    """How much of one resource the users of a socket may hold. Other users can never exhaust root's allowance."""
 
     root: int
-    each: int = 0  # for one other user
-    others: int = 0  # for all other users together
+    each: int = 0  # The limit for one user other than root.
+    others: int = 0  # The limit for all such users together.
 
     def has_room(self, own: int, total: int) -> bool:
         """Return whether a user other than root, who holds `own` of `total`, may take one more."""
@@ -55,10 +55,10 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
 
     title: str
     address: str
-    files: tuple[str, ...]  # the source file of each call that opens it
-    requests: Mapping[str, Rule]  # by the name of the request's class, or by its path for HTTP
+    files: tuple[str, ...]  # The source files that open the socket.
+    requests: Mapping[str, Rule]  # Keyed by the class name of the request, or by its path for HTTP.
     limits: Mapping[str, Limit] = {}
-    credential: str = ""  # what a sender on a network has to prove
+    credential: str = ""  # The credential that a network client must present.
 
     def allows(self, role: Role, request: object) -> bool:
         """Return whether a role may send a request, which is given as a value or by its name. A request without a rule is denied."""
@@ -70,7 +70,7 @@ class Listener(msgspec.Struct, frozen=True, kw_only=True):
         return any(role in rule.roles for rule in self.requests.values())
 
     def share(self, request: object) -> Share:
-        """Return what a restricted member gets of a request."""
+        """Return how far a restricted member may use a request."""
         rule = self.requests.get(name_of(request))
         return Share.NOTHING if rule is None else rule.share
 

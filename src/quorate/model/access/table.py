@@ -1,4 +1,5 @@
-"""The authorization table: every socket on which quorate listens, who may send which request there, and the limits for each user.
+"""The authorization table: every socket on which quorate listens, who may send which request there, and the limits for
+each user.
 
 A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a request type or a listening socket
 is missing. Requests are listed by name, so that a small process can consult the table without loading every protocol.
@@ -22,7 +23,7 @@ _EVERYBODY = frozenset(Role)
 
 
 def _restricted(what: str, share: Share) -> Rule:
-    """Return the rule for a request of which restricted members get a share."""
+    """Return the rule for a request that restricted members may use to the extent of `share`."""
     return Rule(what, _GROUP, share)
 
 
@@ -66,7 +67,8 @@ MANAGER = Listener(
     },
 )
 
-# Root's figures for all but connections are those of the whole node. `others` counts what root holds, too, except for changes.
+# Except for connections, root's limits are those of the whole node. Except for changes, `others` includes what root
+# holds.
 STORE = Listener(
     title="The store",
     address="`store.sock`",
@@ -402,7 +404,7 @@ WITNESS = Listener(
     },
 )
 
-# On these two, the cryptography is the whole check: nothing can be decoded without the credential.
+# On these two sockets, cryptography is the only check: nothing can be decoded without the credential.
 INVITATION = Listener(
     title="An invitation",
     address="the TCP port of `quorate invite`",

@@ -1,8 +1,11 @@
-"""What agents say: the metadata of OCF, fence and LSB agents as values, and their error output for people. Parses, never runs.
+"""Parse the output of agents: the metadata of OCF, fence and LSB agents, and their error output. This module never runs
+an agent.
 
-Agents' metadata is read leniently: a document type is passed over (nothing is loaded), unknown elements are ignored,
-and what is absent gets the specification's default. Source: OCF resource agent API 1.0 and 1.1; FenceAgentAPI.md of the
-fence-agents project; LSB "Comment conventions for init scripts".
+Metadata is parsed leniently: a document type declaration is skipped (nothing is loaded), unknown elements are ignored,
+and missing values get the specification's default.
+
+Source: OCF resource agent API 1.0 and 1.1; FenceAgentAPI.md of the fence-agents project; LSB "Comment conventions for
+init scripts".
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ METADATA_BYTES_MAX = 4 * 1024 * 1024
 
 
 class AgentError(Exception):
-    """Metadata that cannot be used."""
+    """An agent's metadata cannot be used."""
 
     def __init__(self, report: Flaw) -> None:
         super().__init__(str(report))
@@ -33,10 +36,10 @@ class AgentError(Exception):
 
 
 class Parameter(msgspec.Struct, frozen=True, kw_only=True):
-    """A parameter of an agent. `kind` is the agent's word for the type (string, integer, boolean, select, time, second, ...)."""
+    """A parameter of an agent."""
 
     name: str
-    kind: str = "string"
+    kind: str = "string"  # The type as the agent names it: string, integer, boolean, select, time, second, ...
     default: str | None = None
     required: bool = False
     unique: bool = False
@@ -51,8 +54,7 @@ class Parameter(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
-    """An advertised action; times are milliseconds, None where the agent says nothing. `on_target` and `automatic`
-    concern the `on` of a fence agent: run on the target itself, and by itself when the node joins (unfencing)."""
+    """An action that an agent advertises. A time is None if the agent does not give it."""
 
     name: str
     timeout_ms: int | None = None
@@ -60,17 +62,16 @@ class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
     start_delay_ms: int | None = None
     depth: int = 0
     role: str | None = None
-    on_target: bool = False
-    automatic: bool = False
+    on_target: bool = False  # For a fence agent's `on`: it must run on the target node itself.
+    automatic: bool = False  # For a fence agent's `on`: it runs when the node joins (unfencing).
 
 
 class Metadata(msgspec.Struct, frozen=True, kw_only=True):
-    """What an agent says about itself. `version` is the agent's own, `ocf_version` that of the API it follows ("1.0" unless it says
-    more)."""
+    """The metadata of an agent."""
 
     name: str
-    version: str = ""
-    ocf_version: str = "1.0"
+    version: str = ""  # The agent's own version.
+    ocf_version: str = "1.0"  # The version of the OCF API that it follows.
     short: str = ""
     long: str = ""
     parameters: tuple[Parameter, ...] = ()
@@ -80,7 +81,7 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
         return next((each for each in self.parameters if each.name == name), None)
 
     def action(self, name: str, role: str | None = None) -> AgentAction | None:
-        """The first action of that name (and role, where one is asked for)."""
+        """Return the first action with this name and, if a role is given, for that role."""
         for each in self.actions:
             if each.name == name and (role is None or each.role in (None, role)):
                 return each
@@ -91,16 +92,21 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def reload_action(self) -> str | None:
-        """The action by which a running resource takes over changed parameters; None when it must be restarted. OCF 1.1 has
-        `reload-agent` for it, and its `reload` makes the service read its own files again; in OCF 1.0 it is `reload`."""
+        """Return the action that applies changed parameters to a running resource, or None if it must be restarted.
+
+        In OCF 1.1 that is `reload-agent`, while `reload` makes the service reread its own files. In OCF 1.0 it is
+        `reload`.
+        """
         if _is_ocf_1_1(self.ocf_version):
             return "reload-agent" if self.has_action("reload-agent") else None
         return "reload" if self.has_action("reload") else None
 
     @property
     def restart_parameters(self) -> tuple[str, ...] | None:
-        """Parameters whose change needs a restart; None if every change does. By `reloadable` in OCF 1.1, by `unique`
-        in OCF 1.0."""
+        """Return the parameters whose change needs a restart, or None if every change does.
+
+        `reloadable` decides this in OCF 1.1, and `unique` in OCF 1.0.
+        """
         action = self.reload_action
         if action is None:
             return None
@@ -110,24 +116,30 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def private_parameters(self) -> tuple[str, ...]:
-        """The parameters that are kept out of digests and listings: those that the agent marks, and those with a name like a password's."""
+        """Return the parameters that are kept out of digests and listings: those marked private, and those whose name
+        suggests a secret.
+        """
         return tuple(each.name for each in self.parameters if each.private or names_a_secret(each.name))
 
     @property
     def unfences(self) -> bool:
-        """Whether a fence agent must switch nodes on before they may run anything."""
+        """Return whether this fence agent must unfence a node before the node may run resources."""
         action = self.action("on")
         return action is not None and action.automatic
 
 
 def fence_input(options: Mapping[str, str]) -> bytes:
-    """What a fence agent reads: a line for each option. A line break in a value would begin another option."""
+    """Return the standard input of a fence agent, with one line per option. Line breaks are replaced, because they
+    would inject an option.
+    """
     lines = [f"{name}={value}".replace("\r", " ").replace("\n", " ") for name, value in options.items()]
     return "".join(f"{line}\n" for line in lines).encode()
 
 
 def parse_metadata(data: bytes, agent: str = "") -> Metadata:
-    """The metadata that an agent printed. `agent` names it in messages. AgentError if there is no such XML in it."""
+    """Parse the metadata that an agent printed. `agent` is its name for error messages. Raises AgentError if there is
+    no metadata XML.
+    """
     if len(data) > METADATA_BYTES_MAX:
         raise _error(agent, say("agents.too-long", size=len(data), most=METADATA_BYTES_MAX))
     start = data.find(b"<")
@@ -173,7 +185,7 @@ def _text(element: etree._Element | None) -> str:
 
 
 def _described(parent: etree._Element, tag: str) -> str:
-    """The English description where there are several, else the first."""
+    """Return the English description if there is one, else the first."""
     found = parent.findall(tag)
     for each in found:
         language = each.get("lang", "en")
@@ -183,12 +195,12 @@ def _described(parent: etree._Element, tag: str) -> str:
 
 
 def _version(root: etree._Element) -> str:
-    """An OCF 1.1 agent has its own version in the attribute; <version> is that of the API then."""
+    """Return the agent's own version. An OCF 1.1 agent has it in the attribute, and uses <version> for the API version."""
     return root.get("version") or _text(root.find("version"))
 
 
 def _ocf_version(root: etree._Element) -> str:
-    """The version of the API that the agent keeps to. One that does not say it is of 1.0, unless it has an action of 1.1."""
+    """Return the API version that the agent follows. If it gives none, assume 1.0, unless it has an action of 1.1."""
     text = _text(root.find("version"))
     if re.fullmatch(r"\d+(\.\d+)*", text):
         return text
@@ -234,42 +246,45 @@ def _action(element: etree._Element) -> AgentAction:
     )
 
 
-# What an agent wrote to standard error and to its log, for people: as lines for a log, and as the few words that a status has room for.
-# Decided here: which lines can be the cause of a failure, how much of them is shown, and how they are made safe for a terminal. Source:
-# what `ocf-shellfuncs` of resource-agents and the library of fence-agents (both 4.12) write.
+# The rest of this file formats what an agent wrote to standard error and to its log: as log lines, and as a short
+# reason for the status display. It decides which lines can be the cause of a failure, how much of them is shown, and
+# how they are made safe for a terminal. Source: the output of `ocf-shellfuncs` of resource-agents and of the library of
+# fence-agents (both 4.12).
 
 
-REASON_ROOM = 200  # of an exit reason: a mistake in a file is told with the file and the line
-ADDED_ROOM = 80  # for the last lines, however long the agent's own reason is
-LOG_LINES_MAX = 100  # of one run
-LOG_CHARACTERS_MAX = 1_000  # of a line
+REASON_ROOM = 200  # The length of an exit reason. It must fit an error with a file name and line.
+ADDED_ROOM = 80  # The space for the last output lines, however long the agent's own reason is.
+LOG_LINES_MAX = 100  # Per run of an agent.
+LOG_CHARACTERS_MAX = 1_000  # Per line.
 _OWN_REASON = "ocf-exit-reason:"
 _CUT = " ... "
 _STAMP = lazy_pattern(r"^\d{4}[-/]\d\d[-/]\d\d[ T][\d:,.]+Z? ")
 _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?:root:)? ?(?:Failed: )?")
 _ERRORS = ("CRIT", "CRITICAL", "ERROR")
-# What follows, further in, are lines of source.
+# The heading of a Python warning or traceback. The indented lines after it are source code.
 _HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
-# Written at every run: the cluster gives a fence agent options that it does not know (`nodeid`). And the last line of its usage.
+# The first is written on every run, because the cluster passes options that a fence agent does not know (`nodeid`). The
+# second is the last line of its usage text.
 _NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
-# The words by which programs and strerror(3) report an error. They do not count within a path or an option, such as `error.log`.
+# The words with which programs and strerror(3) report an error. They do not count within a path or an option, such as
+# `error.log`.
 _ERROR_WORDS = lazy_pattern(
     r"(?i)(?<![\w/.=-])(?:can't|cannot|can not|could not|couldn't|unable to|failed|failure|fatal|panic|emerg|errors?"
     r"|[\w.]+(?:error|exception):|denied|refused|invalid|illegal|unknown|unexpected|expecting|missing|corrupt(?:ed)?|no such"
     r"|no space|no route|out of memory|too many|timed out|unreachable"
     r"|not (?:found|permitted|supported)|does not exist|already in use|read-only file|line \d+:)(?![\w/=-]|\.\w)"
 )
-_CONTEXT = 40  # characters around those words that say what they are about
+_CONTEXT = 40  # The characters around such a word that show what it refers to.
 
 
 def lines(errors: str) -> list[str]:
-    """The lines of an agent's error output, without empty ones; what a terminal would obey becomes a question mark."""
+    """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
     found = (" ".join(line.split()) for line in errors.splitlines())
     return ["".join(c if c.isprintable() else "?" for c in line) for line in found if line]
 
 
 def for_log(errors: str) -> list[str]:
-    """The last lines of one run; the first one says how many were left out."""
+    """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
     found = lines(errors)
     left_out = len(found) - LOG_LINES_MAX
     shown = [shortened(line, LOG_CHARACTERS_MAX) for line in found[-LOG_LINES_MAX:]]
@@ -277,7 +292,9 @@ def for_log(errors: str) -> list[str]:
 
 
 def causes(errors: str) -> tuple[list[str], list[str]]:
-    """What the agent has called an error, and its other lines; without times, and without what it writes at every run."""
+    """Return the lines that the agent logged as errors, and its other lines, without timestamps and without the noise
+    of every run.
+    """
     named: list[str] = []
     others: list[str] = []
     for line in dict.fromkeys(lines("\n".join(_without_source(errors)))):
@@ -290,7 +307,9 @@ def causes(errors: str) -> tuple[list[str], list[str]]:
 
 
 def _without_source(errors: str) -> Iterator[str]:
-    """The lines of an error output without Python's warnings, and the lines of source below them and below its errors."""
+    """Yield the lines of an error output without Python's warnings and traceback headings, and without the source lines
+    below them.
+    """
     is_below = False
     for line in errors.splitlines():
         if is_below and line[:1].isspace():
@@ -301,13 +320,15 @@ def _without_source(errors: str) -> Iterator[str]:
 
 
 def likeliest(errors: str) -> str:
-    """The one line that says best why the agent failed; "" for none."""
+    """Return the line that best explains why the agent failed, or "" if there is none."""
     named, others = causes(errors)
     return (named or others or [""])[-1]
 
 
 def in_full(reason: Said, code: int | None, errors: str) -> Said:
-    """The agent's own reason, its exit code where that must be said, and as many of its last lines as there is room for: errors first."""
+    """Return the agent's own exit reason, then its exit code if `code` is given, then as many of its last lines as fit,
+    errors first.
+    """
     parts = [reason] if reason else []
     if code is not None:
         parts.append(say("reasons.exit-code", code=code))
@@ -329,8 +350,10 @@ def in_full(reason: Said, code: int | None, errors: str) -> Said:
 
 
 def _most_telling(said: Sequence[str], room: int, *, may_cut: bool) -> str:
-    """Return the last lines that fit. If that leaves out lines with an error, they take the place of the others: many programs print a
-    banner before the error, and advice after it."""
+    """Return the last lines that fit. If that would omit lines with an error, prefer those.
+
+    Many programs print a banner before the error, and advice after it.
+    """
     last = _last(said, room, may_cut=may_cut)
     errors = [line for line in said if _ERROR_WORDS.search(line)]
     if len(said) < 2 or all(line in last for line in errors):
@@ -342,7 +365,7 @@ def _most_telling(said: Sequence[str], room: int, *, may_cut: bool) -> str:
 
 
 def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
-    """The last line, shortened if it must be and may, and those before it that fit."""
+    """Return the last line, shortened if that is needed and `may_cut` allows it, with as many preceding lines as fit."""
     found = ""
     for line in reversed(said):
         longer = f"{line}; {found}" if found else shortened(line, room) if may_cut else line
@@ -353,7 +376,9 @@ def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
 
 
 def without_middle(text: str, room: int) -> str:
-    """Cut a text to `room` characters by leaving out its middle. The replicated state holds the result, so all releases must cut alike."""
+    """Cut a text to `width` characters by removing its middle. The result enters the replicated state, so all releases
+    must cut alike.
+    """
     if len(text) <= room:
         return text
     kept = room - len(_CUT)
@@ -361,10 +386,12 @@ def without_middle(text: str, room: int) -> str:
 
 
 def shortened(text: str, room: int) -> str:
-    """Cut a text to `room` characters. As a rule its middle goes: what failed stands at the beginning of a message, why at its end.
+    """Cut a text to `width` characters.
 
-    But `ocf_run` joins all that a program printed into one line. If an error stands in the middle, that part is kept, and the beginning and
-    the end only if they report an error too."""
+    Usually the middle is removed, because a message starts with what failed and ends with why. But `ocf_run` joins all
+    output of a program into one line. If there is an error in the middle, that part is kept, and the beginning and the
+    end only if they report an error too.
+    """
     if len(text) <= room:
         return text
     kept = room - len(_CUT)
@@ -377,7 +404,9 @@ def shortened(text: str, room: int) -> str:
 
 
 def _excerpt(text: str, room: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
-    """Return the part of a text around an error, and a quarter of the room each for its beginning and its end if they are wanted."""
+    """Return the part of a text around an error. The beginning and the end, if they are included, get a quarter of
+    `width` each.
+    """
     side = room // 4
     head, tail = text[:side] if has_head else "", text[-side:] if has_tail else ""
     length = room - len(head) - len(tail) - 2 * len(_CUT)

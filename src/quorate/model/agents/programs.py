@@ -1,11 +1,14 @@
-"""The program of an agent: the one place where its name becomes a path or a systemd unit, and the variables that it must not be given.
+"""Resolve an agent's name to a program path or a systemd unit, and list the environment variables that users must not
+set for it.
 
-A name has a class, a provider (of ocf only) and a type. It may come from anybody: from a configuration that a stranger has sent, or from a
-user who may do nothing. So a type is one plain name, never a path, and it counts only in the agents' own folders. In the folders where
-fence agents are, root has other programs too: there only `fence_*` counts. Who may write into these folders is root of the machine, so a
-link in them is followed.
+This is the only place where such a name is resolved. A name has a class, a provider (ocf only) and a type. It is
+untrusted: it may come from a configuration that an outsider supplied, or from an unprivileged user. So a type is a
+plain name, never a path, and is looked up only in the agent directories. The directories of fence agents also hold
+other programs of root, so only `fence_*` counts there. Only root can write to these directories, so symbolic links in
+them are followed.
 
-The caller looks at the disk. Source: OCF resource agent API 1.1; FenceAgentAPI.md of the fence-agents project; systemd.unit(5).
+The caller does the disk access. Source: OCF resource agent API 1.1; FenceAgentAPI.md of the fence-agents project;
+systemd.unit(5).
 """
 
 from __future__ import annotations
@@ -20,8 +23,9 @@ from quorate.model.words import SaidError
 
 OCF_ROOT = "/usr/lib/ocf"
 INIT_DIRECTORY = "/etc/init.d"
-PLUGIN_DIRECTORY = "/usr/lib/stonith/plugins"  # fence agents of Heartbeat's kind: known by their names, never run
-NAME_CHARACTERS_MAX = 200  # the kernel allows 255; systemd adds a suffix
+# Heartbeat-style fence agents. They are recognized by name, and never run.
+PLUGIN_DIRECTORY = "/usr/lib/stonith/plugins"
+NAME_CHARACTERS_MAX = 200  # The kernel allows 255, and systemd adds a suffix.
 NOT_FENCE_AGENTS = frozenset(
     {"fence_ack_manual", "fence_check", "fence_kdump_send", "fence_node", "fence_tool", "fence_virtd"}
 )
@@ -31,11 +35,13 @@ _unit_name = lazy_pattern(r"[A-Za-z0-9:_\\@-][A-Za-z0-9:_.\\@-]*")
 
 
 class NoSuchAgent(SaidError):
-    """An agent that is not on this machine; the message says where it was looked for."""
+    """An agent is not installed on this machine. The message says where it was searched for."""
 
 
 class Folders(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the agents of a machine are, the first place first. Each one of `ocf` has a folder for each provider."""
+    """The directories that hold a machine's agents, in search order. Each `ocf` directory has a subdirectory per
+    provider.
+    """
 
     ocf: tuple[str, ...]
     fence: tuple[str, ...]
@@ -43,7 +49,9 @@ class Folders(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def is_name(agent_class: str, name: str) -> bool:
-    """Whether an agent of this class, or a provider, can be called so. `service` is an init script or a unit."""
+    """Return whether this is a valid name for an agent of this class, or for a provider. The class `service` is an init
+    script or a unit.
+    """
     if len(name) > NAME_CHARACTERS_MAX:
         return False
     match agent_class:
@@ -57,7 +65,10 @@ def is_name(agent_class: str, name: str) -> bool:
 
 
 def folders_of(folders: Folders, agent_class: str, provider: str | None = None) -> tuple[str, ...]:
-    """Where agents of this class are, those of ocf of one provider. Nowhere: the provider cannot be one, or the class has no programs."""
+    """Return the directories to search for agents of this class and, for ocf, of this provider.
+
+    Return () if the provider's name is invalid or the class has no programs.
+    """
     match agent_class:
         case "ocf" if provider is not None and is_name("ocf", provider):
             return tuple(f"{each}/{provider}" for each in folders.ocf)
@@ -71,7 +82,9 @@ def folders_of(folders: Folders, agent_class: str, provider: str | None = None) 
 def program(
     folders: Folders, agent_class: str, provider: str | None, name: str, is_there: Callable[[str], bool]
 ) -> str:
-    """The path. `is_there`: whether a path is that of a program. Raises NoSuchAgent."""
+    """Return the path of an agent's program. `is_program` checks whether a program exists at a path. Raises
+    NoSuchAgent.
+    """
     called = f"ocf:{provider}:{name}" if agent_class == "ocf" else f"{agent_class}:{name}"
     places = folders_of(folders, agent_class, provider)
     if not is_name(agent_class, name) or not places:
@@ -86,14 +99,16 @@ def program(
 
 
 def plugin(name: str) -> str | None:
-    """Where a fence agent of Heartbeat's kind would be, such as external/ssh. None: no such agent can be called so."""
+    """Return the path that a Heartbeat-style fence agent such as external/ssh would have, or None if the name is
+    invalid.
+    """
     parts = name.split("/")
     return f"{PLUGIN_DIRECTORY}/{name}" if len(parts) <= 2 and all(is_name("ocf", part) for part in parts) else None
 
 
-# Names and places of systemd's unit files, for units that are resources.
+# The names and locations of systemd unit files, for units that are resources.
 
-UNIT_DIRECTORIES = (  # systemd.unit(5), "Unit File Load Path": the first file of a name counts
+UNIT_DIRECTORIES = (  # From systemd.unit(5), "Unit File Load Path". The first file with a given name wins.
     "/etc/systemd/system.control",
     "/run/systemd/system.control",
     "/run/systemd/transient",
@@ -108,33 +123,36 @@ UNIT_DIRECTORIES = (  # systemd.unit(5), "Unit File Load Path": the first file o
 )
 SERVICE = ".service"
 SUFFIXES = (SERVICE, ".socket", ".mount", ".timer", ".path", ".target", ".device", ".swap", ".slice", ".automount")
-LISTED_UNITS = (SERVICE, ".socket", ".mount", ".timer", ".path")  # those that people run as resources
+# The unit types that are commonly run as resources.
+LISTED_UNITS = (SERVICE, ".socket", ".mount", ".timer", ".path")
 
 
 def unit_name(agent: str) -> str:
-    """The name of the systemd unit that an agent's name stands for. `nginx` is nginx.service."""
+    """Return the systemd unit for an agent name. For example, `nginx` is nginx.service."""
     return agent if agent.endswith(SUFFIXES) else f"{agent}{SERVICE}"
 
 
 def unit_file_names(agent: str) -> tuple[str, ...]:
-    """The names of the files that describe a unit: a template's counts for its instances."""
+    """Return the names of the files that can define a unit. An instance can be defined by its template."""
     name = unit_name(agent)
     stem, at, rest = name.partition("@")
     return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at else (name,)
 
 
-# Variables of a program's environment that nobody may name who only writes values into the configuration.
-# They decide which code runs before a program's own first line: libraries that the dynamic loader takes along, files that a shell or an
-# interpreter reads first, the places where it looks for modules and programs. Whoever sets one needs no other right. What has a prefix of
-# the cluster's own (OCF_RESKEY_, CRM_alert_) cannot be one of them.
-# Sources: glibc's list for set-user-ID programs (sysdeps/generic/unsecvars.h), without TMPDIR, TZDIR and where names are looked up, which
-# choose no code; sudo's list of what it removes (env_reset, env_delete); the manuals of the interpreters.
+# Environment variables that must not be set by a user who may only write values into the configuration. They decide
+# which code runs before a program's first line: libraries that the dynamic loader preloads, files that a shell or
+# interpreter reads first, and the search paths for modules and programs. Setting one gives full control of the program.
+# A name with one of the cluster's own prefixes (OCF_RESKEY_, CRM_alert_) cannot be among them.
+#
+# Sources: glibc's list for set-user-ID programs (sysdeps/generic/unsecvars.h), without TMPDIR, TZDIR and the resolver
+# variables, which select no code; sudo's list of variables to remove (env_reset, env_delete); the manuals of the
+# interpreters.
 
 _BEGINNINGS = (
     "LD_",
     "GLIBC_TUNABLES",
-    "MALLOC_",  # the loader, and what it hands to the C library
-    "BASH_FUNC_",  # a function of bash, which may have the name of any program
+    "MALLOC_",  # These three configure the loader and the C library.
+    "BASH_FUNC_",  # An exported bash function, which can shadow any program.
     "PYTHON",
     "PERL5",
     "RUBYLIB",
@@ -148,7 +166,7 @@ _NAMES = frozenset(
         "GCONV_PATH",
         "GETCONF_DIR",
         "LOCPATH",
-        "NLSPATH",  # the C library loads character sets, and takes formats from catalogues
+        "NLSPATH",  # The C library loads character sets, and takes format strings from message catalogues.
         "BASH_ENV",
         "ENV",
         "ZDOTDIR",
@@ -159,8 +177,8 @@ _NAMES = frozenset(
         "CDPATH",
         "GLOBIGNORE",
         "FPATH",
-        "PATH",  # which program a name means
-        "HOME",  # Python, Ruby and others load modules from there
+        "PATH",  # This decides which program a name refers to.
+        "HOME",  # Python, Ruby and others load modules from there.
         "PERLLIB",
         "PERLIO",
         "PERLIO_DEBUG",
@@ -179,11 +197,11 @@ _NAMES = frozenset(
         "AWKLIBPATH",
         "OPENSSL_CONF",
         "OPENSSL_ENGINES",
-        "OPENSSL_MODULES",  # libssl loads what they name
+        "OPENSSL_MODULES",  # libssl loads the files that these three name.
     }
 )
 
 
 def chooses_code(name: str) -> bool:
-    """Whether a variable of this name must not come from a user's text."""
+    """Return whether an environment variable can select code to run, so that a user's text must not set it."""
     return name in _NAMES or name.startswith(_BEGINNINGS)

@@ -1,4 +1,8 @@
-"""What the processes of a slow operation were doing: facts, as `host/slowness` collects them. `core/slowness` judges them."""
+"""The facts about what the processes of a slow operation were doing.
+
+`host/slowness` collects them by sampling the processes several times within a short window, and `core/slowness`
+interprets them.
+"""
 
 from __future__ import annotations
 
@@ -8,80 +12,76 @@ import msgspec
 
 
 class Named(msgspec.Struct, frozen=True, array_like=True):
+    """The PID and name of a process."""
+
     pid: int
     name: str
 
 
 class FilePlace(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Where a file is. `point`: of its mount; `source`: what is mounted there; `device`: number of the disk, "" for none."""
+    """The file system on which a file lies."""
 
-    point: str
+    point: str  # The mount point.
     type: str
-    source: str
-    device: str = ""
+    source: str  # What is mounted there.
+    device: str = ""  # The device number of the disk; "" for none.
 
 
 class BlockDevice(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A block device that is waited for. `completed`: requests that it ended during the look."""
+    """A block device that a process is waiting for."""
 
     name: str
-    completed: int = 0
+    completed: int = 0  # The requests that it completed during the sampling window.
     is_suspended: bool = False
 
 
 class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A socket that a process has open. `kind`: tcp, udp, icmp, raw, unix, other. `state`: open, connecting, listening, closing; "" where
-    there is none. `peer`: address and port, or a file. `repeats`: how often the kernel sent the same again. `unsent`: bytes that the peer
-    has not confirmed. `ends`: processes of this machine at the other end."""
+    """A socket that a process has open."""
 
-    kind: str
-    state: str = ""
-    peer: str = ""
-    repeats: int = 0
-    unsent: int = 0
-    ends: tuple[int, ...] = ()
+    kind: str  # tcp, udp, icmp, raw, unix or other.
+    state: str = ""  # open, connecting, listening or closing; "" if it has no state.
+    peer: str = ""  # An address and port, or a path.
+    repeats: int = 0  # The number of retransmissions.
+    unsent: int = 0  # The bytes that the peer has not acknowledged.
+    ends: tuple[int, ...] = ()  # The PIDs of the local processes at the other end.
 
 
 class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What one process did while it was looked at. `states`: a letter for each moment of the look, as `ps` has them; "-" before it began,
-    or after its end. `part`: of what it is; "other" is who is at the other end of something. `call`: the system call in which it was all
-    the time, "" if it was in several, or in none. `functions`: of the kernel, in which it waited, the innermost first. `file`, `place`:
-    what that call is about; while a disk is waited for, only if it was the same `place` each time. `ran_ms`, `waited_ms`: on a processor,
-    and ready without one, during the look. `sleeps_s`: for how long it had itself put to sleep. `ends`: processes on which it waits: at the
-    other end of a pipe, or for whose end. `has_waiting_title`: it shows in its command line that it waits for a lock, as PostgreSQL's
-    do. The wait is that of one of its `threads`. `active_threads`: the others that work, or wait for something outside of the process."""
+    """What one process did during the sampling window. The wait that is described is that of one of its threads."""
 
     pid: int
     parent: int
     name: str
-    states: str
+    states: str  # One state letter per sample, as in `ps`; "-" before the process started or after it exited.
+    # What the process belongs to; "other" is a process that one of the others waits for.
     part: Literal["operation", "service", "other"] = "operation"
-    call: str = ""
-    functions: tuple[str, ...] = ()
+    call: str = ""  # The system call that it was in all the time; "" if it was in several or in none.
+    functions: tuple[str, ...] = ()  # The kernel functions in which it waited, innermost first.
+    # The file that the call works on. For a disk wait, this and `place` are set only if the file system was the same in
+    # every sample.
     file: str = ""
-    place: FilePlace | None = None
+    place: FilePlace | None = None  # The file system of `file`.
     sockets: tuple[Socket, ...] = ()
-    ends: tuple[int, ...] = ()
-    holders: tuple[Named, ...] = ()
-    is_lock: bool = False
-    ran_ms: int = 0
-    waited_ms: int = 0
-    sleeps_s: float = 0
+    ends: tuple[int, ...] = ()  # The PIDs that it waits for: at the other end of a pipe, or to exit.
+    holders: tuple[Named, ...] = ()  # The holders of the file lock that it waits for.
+    is_lock: bool = False  # It waits for a file lock.
+    ran_ms: int = 0  # Its CPU time during the window.
+    waited_ms: int = 0  # The time that it was runnable but without a CPU during the window.
+    sleeps_s: float = 0  # The duration of the sleep that it requested.
+    # Its command line shows that it waits for a lock, as PostgreSQL's processes do.
     has_waiting_title: bool = False
     is_frozen: bool = False
     tracer: Named | None = None
     threads: int = 1
-    active_threads: int = 0
+    active_threads: int = 0  # The other threads that are working, or waiting for something outside the process.
 
 
 class WaitSample(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One look at the processes of a slow operation. `first`: the process that runs the operation. `window_ms`: how long was looked.
-    `full`: file systems without room that the processes use. `answered_ms`: how long ago the service sent something to a client of its own;
-    -1: not known."""
+    """The result of sampling the processes of a slow operation."""
 
-    first: int
-    window_ms: int
+    first: int  # The PID of the process that runs the operation.
+    window_ms: int  # The length of the sampling window.
     processes: tuple[ProcessSample, ...] = ()
     devices: dict[str, BlockDevice] = {}
-    full: tuple[str, ...] = ()
-    answered_ms: int = -1
+    full: tuple[str, ...] = ()  # The full file systems that the processes use.
+    answered_ms: int = -1  # How long ago the service last replied to one of its own clients; -1 if unknown.

@@ -1,12 +1,13 @@
-"""Alerts: what the `alerts` section of a CIB asks for, the events that are told, and what is kept of them on disk.
+"""The data model of alerts: the `alerts` section of the CIB, the alert events, and the journal records that store them
+on disk.
 
-Decided here: how an alert with its recipients, attributes and filters is read (attributes of a recipient override those of
-its alert; sets may have rules with dates), which kinds of events there are and which filter lets them through, and the
-records of the journal. Not decided here: when something is an event (`core/alerts`) and how an agent is run
-(`host/alerts`).
+This module defines how an alert is read with its recipients, attributes and filters. A recipient's attributes override
+those of its alert, and attribute sets may have date rules. It also defines the kinds of events, and which filter passes
+each. `core/alerts` decides when an event occurs, and `host/alerts` runs the agents.
 
-Beside Pacemaker's kinds (node, fencing, resource, attribute) there are kinds of this project's own. They pass with the
-class named in `CLASSES`, unless the meta attribute `quorate-kinds` of the alert lists what is wanted ("none": nothing).
+Besides Pacemaker's kinds (node, fencing, resource, attribute), quorate has its own. They pass the filter of the class
+named in `OWN_KINDS`, unless the alert's meta attribute `quorate-kinds` lists the wanted kinds ("none" for none).
+
 Source: Pacemaker Explained, "Alerts"; calls of alert agents recorded on a 2.1.5 cluster.
 """
 
@@ -24,14 +25,15 @@ from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
 
-CONTRACT_VERSION = "2.1.5"  # of Pacemaker: the contract for agents that is kept (CRM_alert_version)
+# The Pacemaker version whose interface for alert agents is implemented (CRM_alert_version).
+CONTRACT_VERSION = "2.1.5"
 TIMEOUT_MS_DEFAULT = 30_000
 TIMESTAMP_DEFAULT = "%H:%M:%S.%06N"
 ESCALATE_MS_DEFAULT = 5 * 60_000
 MAX_AGE_MS_DEFAULT = 60 * 60_000
 INFINITY = 1_000_000
 
-# kind -> the class of events that a <select> names: Pacemaker's own four, then this project's
+# For each kind of event, the class by which a <select> names it: first Pacemaker's four kinds, then quorate's.
 PACEMAKER_KINDS = {"node": "nodes", "fencing": "fencing", "resource": "resources", "attribute": "attributes"}
 OWN_KINDS = {
     "quorum": "nodes",
@@ -43,41 +45,41 @@ OWN_KINDS = {
     "update": "nodes",
     "fencing-owed": "fencing",
     "takeover": "fencing",
-    "alerts": "",  # about alerts themselves (some were dropped, a test): to everybody
+    "alerts": "",  # Events about the alerts themselves (dropped events, a test) go to every recipient.
     "test": "",
 }
 _WORDS = lazy_pattern(r"[\s,]+")
 
 
 class Recipient(msgspec.Struct, frozen=True, kw_only=True):
-    """One call of an agent for each event. `value` None: the alert has no recipients, its agent is called without one.
-
-    `asked`: questions come here, with answers that may be given. `escalate_ms`: how long an answer is waited for before
-    the next recipient of the alert is asked. `max_age_ms`: an event that could not be told for so long is dropped."""
+    """A recipient of an alert. The agent is called once per recipient for each event."""
 
     id: str
-    value: str | None
+    value: str | None  # None if the alert has no recipients; the agent is then called without one.
     parameters: dict[str, str] = msgspec.field(default_factory=dict)
     timeout_ms: int = TIMEOUT_MS_DEFAULT
     timestamp_format: str = TIMESTAMP_DEFAULT
+    # How long to wait for an answer to a question before the alert's next recipient is asked.
     escalate_ms: int = ESCALATE_MS_DEFAULT
-    max_age_ms: int = MAX_AGE_MS_DEFAULT
+    max_age_ms: int = MAX_AGE_MS_DEFAULT  # An event that could not be delivered for this long is dropped.
 
 
 class Alert(msgspec.Struct, frozen=True, kw_only=True):
-    """An alert of the CIB. `classes` None: no <select>, so nodes, fencing and resources. `attributes`: names, empty for all. `own_kinds`
-    None: those of the classes. `asks`: questions are put through this alert, to its recipients in turn."""
+    """An alert that is configured in the CIB."""
 
     id: str
     path: str
     recipients: tuple[Recipient, ...]
-    classes: frozenset[str] | None = None
-    attributes: frozenset[str] = frozenset()
+    classes: frozenset[str] | None = None  # None without a <select>, which means nodes, fencing and resources.
+    attributes: frozenset[str] = frozenset()  # The names of the selected attributes; empty for all.
+    # The wanted kinds among quorate's own; None for those that `classes` selects.
     own_kinds: frozenset[str] | None = None
-    asks: bool = False
+    asks: bool = False  # Questions are sent through this alert, to its recipients in turn.
 
     def wants(self, kind: str, attribute: str = "") -> bool:
-        """Whether an event of this kind passes the filters; `attribute`: name of the one that has changed."""
+        """Return whether an event of this kind passes the filters. `attribute` is the name of the attribute that
+        changed.
+        """
         if kind in OWN_KINDS:
             needed = OWN_KINDS[kind]
             if self.own_kinds is not None and needed:
@@ -92,7 +94,7 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_alerts(cib: Cib, wall: int) -> tuple[Alert, ...]:
-    """The enabled alerts in the order of the document, as they stand at this moment (wall seconds, for rules)."""
+    """Return the enabled alerts in document order. Rules are evaluated at the wall-clock time `wall`, in seconds."""
     section = cib.configuration.find("alerts")
     if section is None:
         return ()
@@ -161,7 +163,9 @@ def _made(recipient_id: str, value: str | None, meta: dict[str, str], parameters
 
 
 def _values(cib: Cib, holder: Element, tag: str, wall: int) -> dict[str, str]:
-    """Pairs of all sets whose rule holds: the set with the highest score first, of equals the first."""
+    """Return the name-value pairs of all sets whose rules hold. The set with the highest score wins, and among equals
+    the first.
+    """
     sets = [each for each in _children(cib, holder, tag) if _holds(cib, each, wall)]
     found: dict[str, str] = {}
     for each in sorted(sets, key=lambda each: -_score(each.get("score"))):
@@ -181,7 +185,9 @@ def _children(cib: Cib, holder: Element, tag: str) -> list[Element]:
 
 
 def _meant(cib: Cib, element: Element) -> Element | None:
-    """The element that an id-ref stands for, or the element itself."""
+    """Return the element that an id-ref points to, or the element itself if it has no id-ref. Return None for a broken
+    reference.
+    """
     reference = element.get("id-ref")
     if reference is None:
         return element
@@ -200,13 +206,12 @@ def _score(text: str | None) -> int:
 
 
 class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):
-    """What a person is asked: is what the lost `target` served to be taken over? `until`: wall seconds at which it happens
-    by itself; 0: never. `loss`: which loss of it is meant."""
+    """A question to an operator: should the services of the lost node `target` fail over?"""
 
     target: str
     boot_id: str
-    until: int = 0
-    loss: int = 0
+    until: int = 0  # The wall-clock second at which they fail over without an answer; 0 for never.
+    loss: int = 0  # Identifies which loss of this node is meant.
 
     @property
     def id(self) -> str:
@@ -214,32 +219,30 @@ class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AlertEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that is told. `values`: the CRM_alert_* by plain name (node, desc, task, ...). `code` and `fields`: the
-    report from which the driver makes the description, when `values` has none. `at`: BOOTTIME ns; `wall`: seconds;
-    `wall_us`: exact, set by the driver when it keeps the event (0: not yet). `id`: the same on every node that tells of
-    the same event, so that a receiver may leave out the second."""
+    """An event that alert agents are notified of."""
 
     sequence: int
-    id: str
+    id: str  # The same on every node that reports this event, so that a receiver can drop duplicates.
     kind: str
-    at: int
-    wall: int
-    values: dict[str, str]
+    at: int  # CLOCK_BOOTTIME, in ns.
+    wall: int  # Wall-clock time, in seconds.
+    values: dict[str, str]  # The CRM_alert_* variables by their plain names (node, desc, task, ...).
+    # With `fields`, the report from which the driver builds the description if `values` has none.
     code: str = ""
     fields: dict[str, str] = {}
-    wall_us: int = 0
+    wall_us: int = 0  # The exact wall-clock time, set by the driver when it stores the event; 0 until then.
     question: TakeoverQuestion | None = None
 
 
 class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
-    """An event and for whom: (alert id, recipient id)."""
+    """A journal record: an event was queued for delivery."""
 
     event: AlertEvent
-    lanes: tuple[tuple[str, str], ...]
+    lanes: tuple[tuple[str, str], ...]  # The destinations, as (alert ID, recipient ID).
 
 
 class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
-    """A record that an event has been told to one recipient, or was given up."""
+    """A journal record: an event was delivered to one recipient, or was given up."""
 
     sequence: int
     alert: str
@@ -247,7 +250,7 @@ class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
 
 
 class LastTold(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
-    """What was last told of a subject; empty: nothing."""
+    """A journal record: the state that was last reported for a subject. An empty state means none."""
 
     subject: str
     state: str
@@ -255,21 +258,21 @@ class LastTold(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
 
 
 class QuestionPut(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
-    """A question was put to the recipient with this number (from 0; -1: the question is over). `sequence`: its event."""
+    """A journal record: a question was sent to a recipient."""
 
     question: TakeoverQuestion
     alert: str
-    number: int
+    number: int  # The index of the recipient, from 0; -1 if the question is closed.
     wall: int
 
 
 class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
-    """Everything that the records before it said; they may be dropped."""
+    """A journal record that holds the state of all earlier records, so that those may be dropped."""
 
     boot_id: str
     sequence: int
     wall: int
-    told: dict[str, str]
+    told: dict[str, str]  # The last reported state of each subject.
     queued: tuple[Queued, ...]
     asked: tuple[QuestionPut, ...]
 

@@ -1,11 +1,13 @@
-"""Answers to questions that an alert has put to a person: signed words, each good for one thing, one person, one time.
+"""Signed tokens with which an operator answers the failover question of an alert.
 
-Decided here: the form of a token and whether it is genuine, in time, and of this cluster. A token names the node that was
-lost, its boot id and which loss of it is meant, the word ("now" or "no"), to whom it was sent and until when it is good. It is not
-decided here whether the word may still be given: that is the log's (`entries.TakeoverWord`), once for each loss of a node.
+Each token is valid for one decision, one recipient and a limited time. It names the lost node, its boot ID and which
+loss of it is meant, the decision ("now" or "no"), the recipient, and the expiry time.
 
-A token is the base64url of the payload, a dot, and the base64url of its HMAC-SHA256 (truncated to 128 bits) under a key
-that is derived from the cluster's: any node can check what any other has sent, and nothing else can be signed with it.
+This module defines the format of a token, and checks that it is genuine, unexpired and from this cluster. Whether the
+decision can still be made is up to the replicated log (`entries.TakeoverWord`), which accepts one per loss of a node.
+
+A token is the base64url of the payload, a dot, and the base64url of its HMAC-SHA256 (truncated to 128 bits). The key is
+derived from the cluster's key, so any node can verify a token from any other, and the key can sign nothing else.
 """
 
 from __future__ import annotations
@@ -25,37 +27,39 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 WORDS = ("now", "no")
-USER = "quorate-answers"  # as which the receiver of answers runs, where there is such a user
+USER = "quorate-answers"  # The receiver of answers runs as this user, if it exists.
 TOKEN_CHARACTERS_MAX = 1_000
 PATTERN = lazy_pattern(r"[A-Za-z0-9_-]{20,900}\.[A-Za-z0-9_-]{22}")
-_ASKED = lazy_pattern(r"You\s+are\s+asked,\s+and\s+one\s+answer")  # before the tokens in an alert, quoted however
+# The text that precedes the tokens in an alert. It is recognized however a mail quotes it.
+_ASKED = lazy_pattern(r"You\s+are\s+asked,\s+and\s+one\s+answer")
 _MAC_BYTES = 16
 
 
 class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
-    """What the token of an answer says. `until`: wall seconds. `by`: the recipient's value, as an address. `loss`: of the node, which one
-    is meant."""
+    """The payload of an answer token."""
 
     cluster: str
     target: str
     boot_id: str
-    word: str
-    by: str
-    until: int
-    loss: int = 0
+    word: str  # The decision: "now" or "no".
+    by: str  # The recipient's value, such as an address.
+    until: int  # The expiry, in wall-clock seconds.
+    loss: int = 0  # Identifies which loss of the node is meant.
 
     @property
     def request(self) -> str:
-        """The id under which its act is known in the log: the same token twice is the same request."""
+        """Return the request ID of this answer in the replicated log. Using the same token twice gives the same
+        request.
+        """
         return "answer-" + hashlib.sha256(_encoder.encode(self)).hexdigest()[:24]
 
 
 class AnswerError(Exception):
-    """A token that is not acted upon. `code`: malformed, forged, foreign, late. The text is one sentence for who sent it."""
+    """A token was rejected. `code` is malformed, forged, foreign or late. The message is one sentence for the sender."""
 
     def __init__(self, code: str, said: Said) -> None:
         super().__init__(code, said)
-        self.code, self.said = code, said
+        self.code, self.said = code, said  # `said` is the localized message.
 
     def __str__(self) -> str:
         return in_words(self.said)
@@ -66,7 +70,7 @@ _decoder: msgspec.msgpack.Decoder[SignedAnswer] = msgspec.msgpack.Decoder(Signed
 
 
 def derived(secret: bytes) -> bytes:
-    """The key for answers from a key of the cluster."""
+    """Derive the signing key for answers from a cluster key."""
     return hmac.digest(secret, b"quorate answers 1", "sha256")
 
 
@@ -76,8 +80,10 @@ def sign(answer: SignedAnswer, key: bytes) -> str:
 
 
 def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAnswer:
-    """Check a token and return the answer in it. Raises AnswerError. `keys`: any of them may have signed it (the cluster's key may be
-    changing)."""
+    """Verify a token and return its answer. Raises AnswerError.
+
+    Any of `keys` may have signed it, because the cluster's key may be in rotation.
+    """
     plain = token.strip()
     if not PATTERN.fullmatch(plain) or len(plain) > TOKEN_CHARACTERS_MAX:
         raise AnswerError("malformed", say("answers.no-token"))
@@ -100,7 +106,7 @@ def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAn
 
 
 def find(mail: bytes) -> str:
-    """The one token in a mail that answers an alert: not in what is quoted of the alert itself. Raises AnswerError."""
+    """Return the one token in a mail that replies to an alert, ignoring the quoted alert itself. Raises AnswerError."""
     parts = [part for part in email.message_from_bytes(mail).walk() if part.get_content_maintype() == "text"]
     body = next((part for part in parts if part.get_content_subtype() == "plain"), parts[0] if parts else None)
     text = None if body is None else body.get_payload(decode=True)

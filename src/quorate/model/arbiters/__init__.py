@@ -1,11 +1,12 @@
-"""Arbiters: what a third party may say about who goes on when the nodes have lost sight of each other.
+"""The data model of arbiters: third parties that help decide which partition continues when the nodes lose contact.
 
-Decided here: which kinds there are and what weight each has (`Nature`), the names and forms of each kind's own options
-(`KIND_OPTIONS`), what an arbiter is asked (`Question`) and what it may answer (`Answer`). Not decided here: when it is
-asked and what follows (`core/arbitration`), how it is reached (`host/arbiters`).
+This module defines the kinds of arbiters and their powers (`Nature`), the options of each kind (`KIND_OPTIONS`), the
+requests to an arbiter (`Question`) and its replies (`ArbiterAnswer`). `core/arbitration` decides when to ask and what
+follows, and `host/arbiters` does the communication.
 
-An arbiter *votes* only if it can grant to one side at a time. All others may *veto* (nobody goes on without their
-consent, and their consent alone is worth nothing) or *postpone* (a takeover waits for time or for a person).
+An arbiter *votes* only if it can give a grant (a lease) to one partition at a time. The others can *veto* (no partition
+continues without their consent, but their consent alone counts for nothing) or *postpone* (a failover waits for a delay
+or for an operator).
 """
 
 from __future__ import annotations
@@ -23,24 +24,27 @@ ARBITERS_MAX = 8
 
 LEASE_MS_DEFAULT = 8_000
 TIMEOUT_MS_DEFAULT = 2_000
-COMING = " (next)"  # ends the name of one that is asked before the settings that bring it hold
-DRIFT_PPM_DEFAULT = 10_000  # 1 %: how much faster or slower another machine's clock may run
+COMING = " (next)"  # The name suffix of an arbiter that is asked before the settings that add it are in force.
+DRIFT_PPM_DEFAULT = 10_000  # 1 %: how much faster or slower another machine's clock may run.
 
 
 class Nature(enum.Enum):
-    VOTE = "vote"  # grants to one side at a time; its votes count for the side that holds the grant
-    VETO = "veto"  # an objection, or silence, takes the right to keep, fence and take over away
-    POSTPONE = "postpone"  # delays what is done to a lost node
+    """The power that a kind of arbiter has."""
+
+    VOTE = "vote"  # It grants to one partition at a time, and its votes count for that partition.
+    # An objection, or silence, removes the permission to keep resources, to fence and to fail over.
+    VETO = "veto"
+    POSTPONE = "postpone"  # It delays the actions against a lost node.
 
 
 NATURES: dict[str, Nature] = {
-    "lock": Nature.VOTE,  # a lock service outside the cluster (`quorate-arbiter`, etcd)
-    "disk": Nature.VOTE,  # a shared disk: a lease among the nodes' blocks
-    "witness": Nature.VOTE,  # a third party that also holds the power switches
-    "reference": Nature.VETO,  # addresses that must answer
-    "command": Nature.VETO,  # a health check of one's own
-    "delay": Nature.POSTPONE,  # alarm first, takeover later
-    "manual": Nature.POSTPONE,  # a person decides
+    "lock": Nature.VOTE,  # A lock service outside the cluster (`quorate-arbiter`, etcd).
+    "disk": Nature.VOTE,  # A shared disk, with a lease recorded in the nodes' blocks.
+    "witness": Nature.VOTE,  # A third party that also controls the fence devices.
+    "reference": Nature.VETO,  # Addresses that must answer.
+    "command": Nature.VETO,  # A custom health check.
+    "delay": Nature.POSTPONE,  # An alarm first, and the failover later.
+    "manual": Nature.POSTPONE,  # An operator decides.
 }
 
 
@@ -49,13 +53,15 @@ def kinds_of(nature: Nature) -> tuple[str, ...]:
 
 
 def kinds(nature: Nature, quote: str = "") -> str:
-    """The kinds of arbiters of this nature in words, for the reference: "lock, disk and witness"."""
+    """Return the kinds of arbiters of this nature as a phrase for the reference documentation, such as "lock, disk and
+    witness".
+    """
     *names, last = (f"{quote}{kind}{quote}" for kind in kinds_of(nature))
     return f"{', '.join(names)} and {last}" if names else last
 
 
 class Form(enum.Enum):
-    """What the text of an option must be; the words stand in the reference."""
+    """The required format of an option's value. The enum values appear in the reference documentation."""
 
     TEXT = "text"
     PATH = "absolute path"
@@ -66,16 +72,16 @@ class Form(enum.Enum):
 
 
 class KindOption(msgspec.Struct, frozen=True, kw_only=True):
-    """One key of `[arbiters.options]`. `minimum`, `maximum`: of a NUMBER. `values`: the only texts allowed, if any."""
+    """One key of `[arbiters.options]`."""
 
     name: str
     form: Form
-    text: str
+    text: str  # The description for the reference documentation.
     required: bool = False
     default: str = ""
-    minimum: int = 0
+    minimum: int = 0  # `minimum` and `maximum` apply to a NUMBER.
     maximum: int = 2**31 - 1
-    values: tuple[str, ...] = ()
+    values: tuple[str, ...] = ()  # If not empty, the only allowed values.
 
 
 REBOOT = KindOption(
@@ -85,7 +91,8 @@ REBOOT = KindOption(
     text="If this arbiter objects and a node loses its rights, the node reboots at once instead of stopping its services first.",
 )
 
-# kind -> its own options. The owner of a kind edits its row; what is not named here is refused when the file is read.
+# The options of each kind. The maintainer of a kind edits its entry. An option that is not listed is refused when the
+# file is read.
 KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     "lock": (
         KindOption(name="url", form=Form.URL, required=True, text="Address of the lock service."),
@@ -206,7 +213,7 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
 
 
 def option_mistakes(kind: str, options: Mapping[str, str]) -> Iterator[tuple[str, Sentence, Sentence]]:
-    """(name, what is wrong, what to do) for each option of an arbiter that cannot stand."""
+    """Yield (name, problem, remedy) for each invalid or missing option of an arbiter."""
     known = {option.name: option for option in KIND_OPTIONS[kind]}
     for name, value in options.items():
         if name not in known:
@@ -260,26 +267,22 @@ _PLACES = {
     "lock": ("url", "name"),
     "disk": ("device",),
     "witness": ("url",),
-}  # options that say which third party it is
+}  # The options that identify the third party.
 
 
 class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
-    """One arbiter as quorate.toml has it (`[[arbiters]]`), the same on all nodes.
-
-    `lease_ms`: how long a grant lasts without being renewed. `timeout_ms`: an answer that takes longer is none.
-    `interval_ms`: between two questions. `hold`: the grant is held at all times by the node that serves; otherwise it
-    is asked for only once a node is lost ("smart"). `drift_ppm`: see DRIFT_PPM_DEFAULT. `options`: the kind's own, text
-    by name."""
+    """An arbiter as configured in quorate.toml (`[[arbiters]]`). It is the same on all nodes."""
 
     name: str
     kind: str
     votes: int = 1
-    lease_ms: int = LEASE_MS_DEFAULT
-    timeout_ms: int = TIMEOUT_MS_DEFAULT
-    interval_ms: int = 2_000
+    lease_ms: int = LEASE_MS_DEFAULT  # How long a grant lasts without renewal.
+    timeout_ms: int = TIMEOUT_MS_DEFAULT  # An answer that takes longer counts as none.
+    interval_ms: int = 2_000  # The time between two requests.
+    # The serving node holds the grant at all times. Otherwise it is requested only once a node is lost ("smart").
     hold: bool = False
-    drift_ppm: int = DRIFT_PPM_DEFAULT
-    options: dict[str, str] = {}
+    drift_ppm: int = DRIFT_PPM_DEFAULT  # See `DRIFT_PPM_DEFAULT`.
+    options: dict[str, str] = {}  # The options of the kind, as text by name.
 
     @property
     def nature(self) -> Nature:
@@ -287,11 +290,11 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def weight(self) -> int:
-        """Its votes in the electorate: none for kinds that cannot grant."""
+        """Return its votes in the quorum calculation, which are 0 for kinds that cannot grant."""
         return self.votes if self.nature is Nature.VOTE else 0
 
     def option(self, name: str) -> str:
-        """The option as written, else its default."""
+        """Return the configured value of an option, or else its default."""
         declared = next((option for option in KIND_OPTIONS[self.kind] if option.name == name), None)
         return self.options.get(name) or (declared.default if declared is not None else "")
 
@@ -302,7 +305,9 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         return self.option(name) == "true"
 
     def is_one_with(self, other: Arbiter) -> bool:
-        """Whether both are one third party, by other times, votes or another token perhaps: then a grant to one is a grant to both."""
+        """Return whether both are the same third party, so that a grant from one is a grant from both. Times, votes and
+        tokens may differ.
+        """
         places = _PLACES.get(self.kind)
         mine, theirs = (
             each.options if places is None else {name: each.option(name) for name in places} for each in (self, other)
@@ -310,75 +315,91 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         return (self.kind, mine) == (other.kind, theirs)
 
     def is_as(self, other: Arbiter) -> bool:
-        """Whether a grant to one also counts as much as one to the other."""
+        """Return whether both are the same third party and have the same votes."""
         return self.votes == other.votes and self.is_one_with(other)
 
     @property
     def counted_ms(self) -> int:
-        """How long a grant counts by the asker's own clock, from the moment of asking: the lease less the declared drift."""
+        """Return how long a grant is valid by the requester's clock, from the time of the request: the lease minus the
+        declared drift.
+        """
         return self.lease_ms - self.lease_ms * self.drift_ppm // 1_000_000 - 1
 
     @property
     def renewed_ms(self) -> int:
-        """A grant must count for longer: until the next renewal, and for two time-outs."""
+        """Return the time that a grant must outlast: the interval until the next renewal, plus two timeouts."""
         return self.interval_ms + 2 * self.timeout_ms
 
     def lease_under(self, token_ms: int) -> int:
-        """The lease that is asked for where this is the token time-out. Members that did not ask themselves count a token less, so a long
-        token needs a longer lease: else they would lose the votes between two renewals."""
+        """Return the lease to request, given the membership token timeout.
+
+        Members that did not ask the arbiter themselves count the grant for one token timeout less. So a long token
+        timeout needs a longer lease, or they would lose the votes between two renewals.
+        """
         needed_ms = self.renewed_ms + token_ms + 2
         return max(self.lease_ms, -(-needed_ms * 1_000_000 // (1_000_000 - self.drift_ppm)))
 
     def lease_among(self, nodes: int, token_ms: int) -> int:
-        """The lease that is asked for among so many nodes. Of two only one that is alone needs an arbiter, and that asks itself."""
+        """Return the lease to request in a cluster of this size. With two nodes, only a node that is alone needs the
+        arbiter, and it asks directly.
+        """
         return self.lease_under(token_ms) if nodes > 2 else self.lease_ms
 
 
 class Operation(enum.Enum):
-    ACQUIRE = "acquire"  # the grant, for `lease_ms`; the holder that asks again keeps it
-    RENEW = "renew"  # only if it still is the holder's
+    """What a request asks an arbiter to do."""
+
+    ACQUIRE = "acquire"  # Get the grant for `lease_ms`. A holder that asks again keeps it.
+    RENEW = "renew"  # Extend the grant, only if the requester still holds it.
     RELEASE = "release"
-    LOOK = "look"  # veto kinds: is anything against it? vote kinds: who holds it?
+    LOOK = "look"  # Ask a veto arbiter whether it objects, or a voting arbiter who holds the grant.
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True):
-    """A question to an arbiter. `holder`: the node that asks for its side. `epoch` and `lineage` of the configuration (rules of the log):
-    an arbiter records (epoch, lineage, holder) and refuses who comes with an older lineage, or within one lineage with an older epoch.
-    `token`: the fencing token of the grant that is renewed or released. `members`: the side, for people. `party`: the arbiter itself, where
-    a change of the settings has given its name to another: the host may still know the former one."""
+    """A request to an arbiter.
+
+    `epoch` and `lineage` identify the version of the configuration, by the rules of the replicated log. An arbiter
+    records (epoch, lineage, holder). It refuses a node with an older lineage, or with an older epoch within the same
+    lineage.
+    """
 
     arbiter: str
     key: int
     operation: Operation
     cluster: str
-    holder: str
+    holder: str  # The node that asks on behalf of its partition.
     epoch: int
     lineage: int
     lease_ms: int
-    token: int = 0
-    members: tuple[str, ...] = ()
+    token: int = 0  # The fencing token of the grant that is renewed or released.
+    members: tuple[str, ...] = ()  # The nodes of the partition, for display.
+    # The arbiter itself, if a settings change has given its name to another one; the host may still know the previous
+    # one.
     party: Arbiter | None = None
 
 
 class Verdict(enum.Enum):
-    GRANTED = "granted"  # vote: it is yours, for `lease_ms` from the moment in which you asked
-    HELD = "held"  # vote: another holds it
-    STALE = "stale"  # vote: somebody with a newer configuration has been here
-    FREE = "free"  # vote, to LOOK and RELEASE: nobody holds it
-    CLEAR = "clear"  # veto: nothing is against it
-    OBJECTS = "objects"  # veto
-    SILENT = "silent"  # no answer in time, or none that can be believed
+    """The outcome of a request to an arbiter. The comments begin with the nature to which an outcome applies."""
+
+    GRANTED = "granted"  # Vote: the requester has the grant, for `lease_ms` from the time of its request.
+    HELD = "held"  # Vote: another node holds the grant.
+    STALE = "stale"  # Vote: a node with a newer configuration has been recorded.
+    FREE = "free"  # Vote, in reply to LOOK and RELEASE: no node holds the grant.
+    CLEAR = "clear"  # Veto: no objection.
+    OBJECTS = "objects"  # Veto: an objection.
+    SILENT = "silent"  # No answer in time, or none that can be trusted.
 
 
 class ArbiterAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """An arbiter's answer to a question. `token`: the fencing token of the grant (grows with each new holder, never repeated). `holder`,
-    `epoch`, `lineage`: what is recorded, where it is known. `detail`: one sentence for people, without secrets."""
+    """An arbiter's reply to a request. `holder`, `epoch` and `lineage` are what the arbiter has recorded, if that is
+    known.
+    """
 
     arbiter: str
     key: int
     verdict: Verdict
-    token: int = 0
+    token: int = 0  # The fencing token of the grant. It grows with each new holder, and is never reused.
     holder: str = ""
     epoch: int = 0
     lineage: int = 0
-    detail: str = ""
+    detail: str = ""  # One sentence for the user, without secrets.

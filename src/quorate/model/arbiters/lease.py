@@ -1,11 +1,12 @@
-"""The arithmetic of leases: until when a grant counts, and whether renewal, time-outs and stops fit into it. Pure.
+"""Lease arithmetic: how long a grant is valid, and whether renewals, timeouts and resource stops fit into it. All
+functions are pure.
 
-A holder counts from the moment in which it asked, by its own BOOTTIME clock, which may run slower than the granter's by
-`drift_ppm`; the granter counts from the moment in which it decided, which is later. So a holder that has stopped at
-`usable_ms` after asking has stopped before the lease can be given to another.
+The holder counts from the time of its request, by its own BOOTTIME clock, which may be slower than the granter's by
+`drift_ppm`. The granter counts from the time of its decision, which is later. So a holder that has stopped within
+`usable_ms` of its request has stopped before the lease can be given to another.
 
-    asked                        gives up                             usable end     lease end (granter's clock)
-      |--- renewals, time-outs ----|--- noticed --|--- slowest stop ---|--- drift ----|
+    request                      gives up                             usable end     lease end (granter's clock)
+      |--- renewals, timeouts -----|--- noticed --|--- slowest stop ---|--- drift ----|
 """
 
 from __future__ import annotations
@@ -18,17 +19,15 @@ PPM = 1_000_000
 
 
 class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
-    """The times by which a lease is held. `lease_ms`: what is asked for. `interval_ms`: between two renewals. `timeout_ms`: an answer that
-    takes longer is none. `stop_ms`: the slowest stop of all that depends on the lease, in sequence. `notice_ms`: from giving up until the
-    first stop begins (a monitor's interval and run, a scheduler's run). `drift_ppm`: how much slower the holder's clock may run than the
-    granter's."""
+    """The timing with which a lease is held."""
 
-    lease_ms: int
-    interval_ms: int
-    timeout_ms: int
-    stop_ms: int
+    lease_ms: int  # The lease that is requested.
+    interval_ms: int  # The time between two renewals.
+    timeout_ms: int  # An answer that takes longer counts as none.
+    stop_ms: int  # The longest time to stop, in sequence, everything that depends on the lease.
+    # The time from giving up until the first stop begins (a monitor's interval and run, and a scheduler run).
     notice_ms: int = 0
-    drift_ppm: int = 10_000
+    drift_ppm: int = 10_000  # How much slower the holder's clock may run than the granter's.
 
     @property
     def usable_ms(self) -> int:
@@ -36,29 +35,31 @@ class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def give_up_ms(self) -> int:
-        """The time from asking for the last renewal that succeeded until stopping must begin. May be negative."""
+        """Return the time from the request of the last successful renewal until stopping must begin. It may be
+        negative.
+        """
         return self.usable_ms - self.stop_ms - self.notice_ms
 
     @property
     def tries(self) -> int:
-        """How many renewals in a row can be made, and fail by their time-out, before giving up."""
+        """Return how many consecutive renewals can be tried, and time out, before giving up."""
         if self.give_up_ms < self.interval_ms + self.timeout_ms:
             return 0
         return 1 + (self.give_up_ms - self.interval_ms - self.timeout_ms) // max(self.interval_ms, self.timeout_ms, 1)
 
 
 def usable_ms(lease_ms: int, drift_ppm: int) -> int:
-    """How long after asking a grant of `lease_ms` counts by the asker's own clock."""
+    """Return how long after the request a grant of `lease_ms` is valid by the requester's clock."""
     return lease_ms * (PPM - drift_ppm) // PPM
 
 
 def longest_ms(lease_ms: int, drift_ppm: int) -> int:
-    """How long, by an observer's clock that runs faster than the holder's, a grant may still be used."""
+    """Return how long a grant may still be in use, by the clock of an observer that runs faster than the holder's."""
     return -(-lease_ms * (PPM + drift_ppm) // PPM)
 
 
 def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
-    """What does not add up, and the remedy; empty when it does."""
+    """Return (problem, remedy) for each problem of the timing, or [] if it is consistent."""
     found: list[tuple[Sentence, Sentence]] = []
     if plan.timeout_ms <= 0 or plan.interval_ms <= 0 or plan.lease_ms <= 0:
         return [(say("leases.above-zero"),) * 2]

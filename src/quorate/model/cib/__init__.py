@@ -1,8 +1,9 @@
-"""The cluster information base: an XML document with a version, and all that may be done to it.
+"""The cluster information base (CIB): a versioned XML document, and the operations on it.
 
-`Cib` is a mutable document with one owner. `apply` runs one operation with cibadmin's meaning, in place and all or
-nothing; `diff` and `patch` speak Pacemaker's version 2 patch sets; `validate` checks against our own tables. Every
-change goes through `Edit`, which keeps the index of ids, can undo, and yields the patch set of what it did.
+`Cib` is a mutable document with one owner. `apply` runs one operation with cibadmin's semantics, in place and
+atomically. `diff` and `patch` use Pacemaker's version 2 patch sets. `validate` checks against quorate's own schema
+tables. Every change goes through `Edit`, which maintains the index of IDs, can undo, and produces the patch set of its
+changes.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""Access control lists: what a user may see of a CIB, and what each permission covers.
+"""Access control lists (ACLs): what a user may see of a CIB, and what each permission covers.
 
-Pure functions of a document and a user (with the user's groups, which the caller looks up). `root` and `hacluster` are
-not restricted, nor is the cluster itself, which names no user, nor anybody while `enable-acl` is false. For all others nothing is
-allowed that no permission grants; where permissions of several roles meet on one element, deny wins over write and write over
-read. What is said about an element holds for what stands inside it, until something deeper says otherwise. Whether a change is
-allowed is decided in `acl_changes`.
+The results depend only on a document, a user, and the user's groups, which the caller looks up. `root` and `hacluster`
+are unrestricted. So is the cluster itself, which names no user, and so is everyone while `enable-acl` is false. Any
+other user may do only what a permission grants. If permissions of several roles apply to one element, deny wins over
+write, and write over read. A permission on an element also applies to its descendants, unless a deeper permission
+overrides it. `acl_changes` decides whether a change is allowed.
 
 Source: Pacemaker Explained, "Access Control Lists".
 """
@@ -30,7 +30,7 @@ UNRESTRICTED = frozenset({"root", "hacluster"})
 
 
 class Access(enum.IntEnum):
-    """What is allowed; the order decides when several permissions name one element."""
+    """An access level. If several permissions name one element, the highest value wins."""
 
     NOTHING = 0
     READ = 1
@@ -42,7 +42,7 @@ READABLE = (Access.READ, Access.WRITE)
 
 
 class AclRule(msgspec.Struct, frozen=True, kw_only=True):
-    """A permission as it was written: what it says stays, whatever a change does to its element."""
+    """A copy of one permission, which stays valid even if a change modifies the permission's own element."""
 
     kind: Access
     xpath: str | None = None
@@ -55,8 +55,10 @@ _KINDS = {"read": Access.READ, "write": Access.WRITE, "deny": Access.DENY}
 
 
 class Permissions:
-    """Rules laid over one document as it stands; what they cover is remembered when the document changes. `is_other`: of elements to
-    which a grant by id alone does not extend (`acl_changes`)."""
+    """ACL rules, evaluated against the current state of one document. The result is kept even if the document changes.
+
+    `is_impostor` identifies elements to which a grant by ID alone does not extend (see `acl_changes`).
+    """
 
     __slots__ = ("attributes", "elements")
 
@@ -67,7 +69,7 @@ class Permissions:
             targets = _targets(cib, rule)
             if (
                 targets is None and rule.kind is Access.DENY
-            ):  # what was to be hidden is not known: no grant counts, wherever it stands
+            ):  # It is unknown what the rule should hide, so no grant counts anywhere.
                 self.elements, self.attributes = {cib.root: Access.DENY}, {}
                 return
             by_id = rule.xpath is None and rule.tag is None and rule.kind is not Access.DENY
@@ -85,8 +87,10 @@ class Permissions:
     def access(
         self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None
     ) -> Access:
-        """What is allowed for an element, or for one of its attributes: the nearest word above it counts. `former`: the parents of
-        elements that were taken out since."""
+        """Return the access to an element or to one of its attributes. The nearest permission at or above it counts.
+
+        `former` maps elements that have since been removed to their former parents.
+        """
         if attribute is not None and (own := self.attributes.get(element, {}).get(attribute)) is not None:
             return own
         current: Element | None = element
@@ -107,16 +111,18 @@ class Permissions:
 
 
 def is_restricted(cib: Cib, user: str | None, now: int = 0) -> bool:
-    """Whether access lists apply to the user, as of wall second `now`."""
+    """Return whether ACLs apply to the user at the wall-clock second `now`."""
     return bool(user) and user not in UNRESTRICTED and options_at(cib, now).enable_acl
 
 
 @contextmanager
 def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Iterator[Cib | None]:
-    """The document as the user may see it; None when nothing of it may be seen. The given one for the unrestricted.
+    """Yield the document as the user may see it, or None if nothing is visible. An unrestricted user gets `cib` itself.
 
-    An element that may not be read but holds one that may is shown without attributes other than its id; comments are not shown.
-    Meanwhile the rest is missing in `cib`, which nobody else may use: a copy of a large document takes longer than all else here.
+    An unreadable element that contains a readable one is shown with only its ID. Comments are not shown.
+
+    The hidden parts are removed from `cib` for the duration of the block, so no other code may use it meanwhile.
+    Copying a large document would take longer than everything else here.
     """
     if not is_restricted(cib, user, now):
         yield cib
@@ -125,17 +131,19 @@ def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0
     with reduced(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
         yield (
             None if top is None else Cib(top)
-        )  # another one: nothing derived from the view is remembered of the document
+        )  # A new `Cib`, so that nothing derived from the view is cached for the full document.
 
 
 def readable(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
-    """What is `shown`, as a document of its own for the restricted."""
+    """Return what `readable_view` yields, as an independent copy if the user is restricted."""
     with shown(cib, user, groups, now) as seen:
         return seen if seen is None or seen is cib else seen.copy()
 
 
 def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[AclRule]:
-    """What the lists say about a user, in document order: by acl_permission, and by read, write and deny of old documents."""
+    """Return the ACL rules for a user in document order, from acl_permission and from the read, write and deny of old
+    schemas.
+    """
     acls = cib.section("acls")
     if acls is None:
         return []
@@ -167,7 +175,7 @@ def _rule(permission: Element) -> AclRule | None:
 
 
 def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
-    """The elements that a permission names; None: its XPath is not evaluated."""
+    """Return the elements that a permission names, or None if its XPath is not supported."""
     if rule.xpath is not None:
         return found(cib.root, rule.xpath)
     if rule.reference is not None:
@@ -176,10 +184,10 @@ def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
     return [] if rule.tag is None else list(cib.root.iter(rule.tag))
 
 
-# The XPaths of access lists: every node evaluates them for each request and each change of a restricted user.
-# Decided here: which of them are evaluated. Their time must grow with the document and no faster, and every node must come to the same
-# result, so that a time limit is no way out. These are the quick searches of `paths`, whose tests may also have `not`, `!=`,
-# `contains` and `starts-with`, and up to BRANCHES_MAX of them with `|` between.
+# The XPaths of ACLs. Every node evaluates them for each request and each change of a restricted user, so only a subset
+# is supported. Their run time must be at most linear in the size of the document. A time limit is no alternative,
+# because every node must reach the same result. The subset is the quick searches of `paths`, whose tests may also use
+# `not`, `!=`, `contains` and `starts-with`, and unions (`|`) of up to BRANCHES_MAX of them.
 
 BRANCHES_MAX = 8
 PERMISSIONS = ("acl_permission", "read", "write", "deny")
@@ -187,7 +195,9 @@ _BRANCH = lazy_pattern(r"""(?:[^|'"]|'[^']*'|"[^"]*")+""")
 
 
 def found(root: Element, xpath: str) -> list[Element] | None:
-    """The elements that an XPath names; an attribute stands for the element that has it, as in Pacemaker. None: it is not evaluated."""
+    """Return the elements that an XPath selects, or None if it is not supported. As in Pacemaker, an attribute stands
+    for its element.
+    """
     if xpath.strip() == "/":
         return [root]
     elements: list[Element] = []
@@ -204,7 +214,9 @@ def is_evaluated(xpath: str) -> bool:
 
 
 def _branches(xpath: str) -> list[str]:
-    """The searches that an XPath joins with `|`. Where they cannot be told apart, the result is one text that is no search."""
+    """Return the searches that an XPath joins with `|`. If it cannot be split, return one empty string, which is not a
+    valid search.
+    """
     branches = _BRANCH.findall(xpath)
     return (
         [each.strip() for each in branches]
@@ -214,7 +226,7 @@ def _branches(xpath: str) -> list[str]:
 
 
 def not_evaluated(top: Element) -> Iterator[tuple[str, Sentence]]:
-    """(id of the permission, what is wrong) for each XPath at or below `top` that counts for nothing. `top`: also a patch set."""
+    """Yield (permission ID, problem) for each unsupported XPath at or below `top`, which may also be a patch set."""
     for element in top.iter(*PERMISSIONS, "change-attr"):
         is_patch = element.tag == "change-attr"
         xpath = element.get("value" if is_patch else "xpath")
@@ -223,27 +235,31 @@ def not_evaluated(top: Element) -> Iterator[tuple[str, Sentence]]:
 
 
 def objection(cib: Cib, xml: bytes | None) -> Said:
-    """Why a change must not bring this in; "" when it may. What the lists have already is no news."""
+    """Return why a change must not add this XML, or "" if it may. Unsupported XPaths that the ACLs already contain are
+    tolerated.
+    """
     if xml is None or b"xpath" not in xml:
         return ""
     try:
         top = parse_fragment(xml)
     except CibError:
-        return ""  # who applies it says what is wrong with it
+        return ""  # The code that applies the change reports the error.
     lists = cib.section("acls")
     known = {text for _, text in not_evaluated(lists)} if lists is not None else set()
     return next((say("flaws.at", place=id, problem=text) for id, text in not_evaluated(top) if text not in known), "")
 
 
-# A document without what a user may not read: that is taken out, and put back when the view ends.
-# Only elements of which the access lists speak, and those above them, are looked at one by one. Below all others everything has one
-# right, and stays or goes as a whole. Nothing is copied: a copy of a large document takes longer than everything else that an answer
-# needs.
+# A view of a document without the parts that a user may not read. They are removed, and put back when the view ends.
+# Only the elements that the ACLs name, and their ancestors, are examined one by one. Any other subtree has a single
+# access level, and is kept or removed as a whole. Nothing is copied, because copying a large document takes longer than
+# all other work for a reply.
 
 
 @contextmanager
 def reduced(root: Element, laid: Permissions) -> Iterator[Element | None]:
-    """What may be read of the document, without comments; None: nothing. The document lacks the rest, or all, as long as it lasts."""
+    """Yield the readable part of a document without comments, or None if there is none. The original is incomplete
+    until the block ends.
+    """
     plan = _Plan(laid)
     if not plan.look(root, Access.NOTHING):
         yield None
@@ -254,7 +270,7 @@ def reduced(root: Element, laid: Permissions) -> Iterator[Element | None]:
         known = {each: set(each) for each in (top, *top.iterchildren("configuration"))}
         try:
             yield top
-        finally:  # `Cib` makes a section that it misses
+        finally:  # `Cib` creates missing sections on access; remove those again.
             for parent, children in known.items():
                 for made in [child for child in parent if child not in children]:
                     parent.remove(made)
@@ -263,7 +279,9 @@ def reduced(root: Element, laid: Permissions) -> Iterator[Element | None]:
 
 
 class _Plan:
-    """The elements that go, each with None, and those that keep only some attributes, with their names."""
+    """Plans what to hide. A step is (element, None) to remove an element, or (element, names) to keep only those
+    attributes.
+    """
 
     __slots__ = ("_inner", "_laid", "steps")
 
@@ -273,7 +291,7 @@ class _Plan:
         self.steps: list[tuple[Element, list[str] | None]] = []
 
     def look(self, element: Element, above: Access) -> bool:
-        """Whether anything of it may be read. `above`: the right to its parent."""
+        """Plan the steps for an element, and return whether any part of it is readable."""
         right = self._laid.elements.get(element, above)
         own = self._laid.attributes.get(element)
         is_readable = is_shown = right in READABLE
@@ -290,12 +308,12 @@ class _Plan:
             else:
                 self.steps.append((child, None))
         if not is_shown:
-            del self.steps[begin:]  # it goes as a whole
+            del self.steps[begin:]  # The caller removes the whole element.
         return is_shown
 
 
 def _ways_down(elements: Iterable[Element]) -> dict[Element, list[Element]]:
-    """The elements and those above them, each with its children among them."""
+    """Map each of the elements and their ancestors to those of its children that are in the same set."""
     inner: dict[Element, list[Element]] = {}
     for element in elements:
         child: Element | None = None
@@ -312,7 +330,7 @@ def _ways_down(elements: Iterable[Element]) -> dict[Element, list[Element]]:
 
 
 class _Aside:
-    """What was taken out, in that order; put back in the opposite one, every element and attribute is where it was."""
+    """A log of what was removed. Undoing it in reverse order restores every element and attribute to its position."""
 
     __slots__ = ("_out",)
 
@@ -320,7 +338,11 @@ class _Aside:
         self._out: list[tuple[Element, Element | None, Element | None, list[tuple[str, str]]]] = []
 
     def carry_out(self, root: Element, steps: list[tuple[Element, list[str] | None]]) -> Element:
-        """The element that holds what is left. Most of a document is its status, which takes long to move: where it goes, the others do."""
+        """Apply the steps, and return the element that holds what is left.
+
+        Most of a document is its status section, which is slow to move. If that must be hidden, the other sections are
+        moved to a new root instead.
+        """
         status, top = next(root.iterchildren("status"), None), root
         for element, names in steps:
             if names is not None:
@@ -345,7 +367,7 @@ class _Aside:
         parent.remove(element)
 
     def strip(self, element: Element, names: list[str]) -> None:
-        """Reduce an element to the attributes of these names, and the id."""
+        """Remove all attributes of an element except these and the ID."""
         attributes = attributes_of(element)
         self._out.append((element, None, None, attributes))
         element.attrib.clear()

@@ -1,11 +1,14 @@
-"""Whether a restricted user may make a change: judged by what it did to the document, element by element.
+"""Check whether the ACLs allow a restricted user's change, by examining its effect on the document element by element.
 
-What existed needs write before the change and after it, so that nobody gets at an element by making it look like one that he may write.
-What is new has no before: the lists of before the change are laid over the finished document. And no change gives its author more than
-he had: not by other lists, not by another value that an XPath of the lists looks at, and not by `enable-acl`, at whatever date. Only who
-may write all of the lists could grant himself anything, and is not held up.
+An existing element needs write access both before and after the change, so that a user cannot gain access to an element
+by making it look like a writable one. For a new element, the ACLs from before the change are evaluated against the
+finished document.
 
-Pacemaker judges what existed in the same way. It lets authors widen their own rights.
+No change may widen its author's permissions: not by editing the ACLs, not by changing a value that an ACL's XPath
+tests, and not by changing `enable-acl` for any date. The exception is a user who may write all ACLs, and so could grant
+any permission anyway.
+
+Pacemaker checks existing elements in the same way, but lets authors widen their own permissions.
 """
 
 from __future__ import annotations
@@ -25,12 +28,15 @@ from .document import Cib, Element, ancestors, attributes_of, is_comment
 from .edit import Edit
 from .schema import REPORTS_MAX
 
-_LEVELS = {Access.READ: 1, Access.WRITE: 2}  # what is denied is as much as nothing
+_LEVELS = {Access.READ: 1, Access.WRITE: 2}  # Denied access counts as no access.
 
 
 class ChangeChecker:
-    """Made before a change, asked once after it; the caller undoes the change when there are complaints. `within`: permissions that count
-    in place of the lists'."""
+    """Checks one change. Create it before the change, call `violations` once afterwards, and undo the change if there
+    are any.
+
+    `within` gives permissions to use instead of those in the ACLs.
+    """
 
     __slots__ = ("_before", "_governs", "_groups", "_rules", "_switch", "_user", "_within")
 
@@ -47,7 +53,7 @@ class ChangeChecker:
         self._switch = _switch(cib)
 
     def complaints(self, edit: Edit) -> list[Flaw]:
-        """What the user may not do of what was done; none: all is allowed."""
+        """Return an error for each part of the edit that the user may not do, or [] if all of it is allowed."""
         after = Permissions(edit.cib, self._rules, _Others(edit))
         reports = [
             *self._removed(edit),
@@ -78,7 +84,9 @@ class ChangeChecker:
         return [self._refusal("configuration.acl-create", each) for each in created if not _may_create(after, each)]
 
     def _moved(self, edit: Edit, after: Permissions) -> list[Flaw]:
-        """Refusals for elements that the user may not move among their siblings, whose order counts."""
+        """Return errors for elements that the user may not move among their siblings. The order of siblings is
+        significant.
+        """
         parents = ((each, each.getparent()) for each in edit.moved if edit.cib.contains(each))
         return [
             self._refusal("configuration.acl-move", each)
@@ -99,6 +107,7 @@ class ChangeChecker:
         return reports
 
     def _widened(self, edit: Edit, after: Permissions) -> list[Flaw]:
+        """Return an error if the change gives the user more permissions than before."""
         if self._governs:
             return []
         if _switch(edit.cib) != self._switch:
@@ -110,7 +119,7 @@ class ChangeChecker:
         return [] if gained is None else [self._too_much("configuration.acl-more", gained)]
 
     def _differing(self, after: Permissions) -> list[Element]:
-        """Elements that the lists speak of otherwise than before; all that stands below follows them."""
+        """Return the elements whose permissions differ from before. Their descendants inherit the difference."""
         before = self._before
         found = [
             each
@@ -144,20 +153,24 @@ def _level(permissions: Permissions, element: Element, attribute: str | None) ->
 
 
 def _writes_all_of(permissions: Permissions, element: Element) -> bool:
-    """Whether the user may write the element and each of its attributes."""
+    """Return whether the user may write the element and each of its attributes."""
     return permissions.may_write(element) and all(
         permissions.may_write(element, name) for name, _ in attributes_of(element)
     )
 
 
 def may_remove(permissions: Permissions, element: Element) -> bool:
-    """Whether the user may remove the element with all that is in it."""
+    """Return whether the user may remove the element with everything in it."""
     return all(_writes_all_of(permissions, each) for each in element.iter(etree.Element))
 
 
 def _may_create(permissions: Permissions, element: Element) -> bool:
-    """Whether the user may create the element. A new element around others may have an id and nothing else, as with Pacemaker: who may set
-    a target role can do so for a resource without meta attributes. Not inside the lists themselves, and not where a word forbids it."""
+    """Return whether the user may create the element.
+
+    As in Pacemaker, a new wrapper element needs no permission if it has only an ID. So a user who may set a target role
+    can do so for a resource that has no meta attributes yet. This does not apply inside the ACLs, nor where access is
+    denied.
+    """
     inner = list(element.iterchildren(etree.Element))
     if permissions.may_write(element):
         return _writes_all_of(permissions, element) and all(_may_create(permissions, each) for each in inner)
@@ -169,8 +182,11 @@ def _may_create(permissions: Permissions, element: Element) -> bool:
 
 
 class _Others:
-    """New elements that only have the id of one that a permission names: a grant by id is for the element that has it, and for one that is
-    put back in its place. Otherwise who may write one name-value pair could delete it and make a resource of that id."""
+    """Identifies new elements that merely reuse an ID that a permission names.
+
+    A grant by ID applies to the element that has the ID, and to a replacement in the same position. Otherwise a user
+    who may write one name-value pair could delete it and create a resource with its ID.
+    """
 
     __slots__ = ("_edit", "_places")
 
@@ -187,7 +203,9 @@ class _Others:
 
 
 def _switch(cib: Cib) -> list[tuple[object, ...]]:
-    """All that decides at some date whether the lists count: values of the option, in their order, with the rules they depend on."""
+    """Return everything that decides, for any date, whether ACLs are on: the values of `enable-acl` in order, with
+    their rules.
+    """
     options = cib.section("crm_config")
     if options is None:
         return []

@@ -1,7 +1,8 @@
-"""Bundles in the CIB: the guest nodes that their containers are, and where the cluster and such a container meet.
+"""Bundles in the CIB: the guest nodes that their containers become, and the paths that the cluster shares with such a
+container.
 
-A bundle with a primitive inside makes one guest node of each replica. `quorate remote` is the first process of its container
-(docs/bundles.md). Source: Pacemaker Explained, "Bundles".
+A bundle that contains a primitive makes one guest node of each replica. `quorate remote` is the main process of its
+container (docs/bundles.md). Source: Pacemaker Explained, "Bundles".
 """
 
 from __future__ import annotations
@@ -13,31 +14,37 @@ from quorate.model.values import whole
 from .document import Cib, Element
 
 RUNTIMES = ("docker", "podman", "rkt")
-INSTANCES_MAX = 256  # of one clone or bundle, where there are not more nodes
+INSTANCES_MAX = 256  # Per clone or bundle, unless the cluster has more nodes.
 NODE = (
-    "bundle_node"  # in the meta values of the actions of a container and its connection: the name of their guest node
+    # The meta attribute that names the guest node, in the actions of a container and its connection.
+    "bundle_node"
 )
-RESTING = "bundles-rest"  # attribute of the document, for the scheduler only: members whose release runs nothing inside bundles
+# A root attribute, for the scheduler only: the members whose release runs nothing inside bundles.
+RESTING = "bundles-rest"
 
-KEYS = "/run/quorate-bundles"  # on the machine of the container: one key file for each guest node
-LOGS = "/var/log/quorate/bundles"  # there too: one directory for each, which is its /var/log
+KEYS = "/run/quorate-bundles"  # On the container's host: one key file for each guest node.
+# On the container's host: one directory for each guest node, which is its /var/log.
+LOGS = "/var/log/quorate/bundles"
 KEY_INSIDE = "/run/quorate-bundle.key"
-VARIABLE = "QUORATE_BUNDLE_KEY"  # tells `quorate remote` that it is in such a container, and where its key is
+# Tells `quorate remote` that it runs in such a container, and where its key is.
+VARIABLE = "QUORATE_BUNDLE_KEY"
 COMMAND = "/usr/sbin/quorate remote"
 
 
 def filled(top: Element) -> Iterator[Element]:
-    """The bundles that have a primitive inside. `top`: one of them, or anything above."""
+    """Return the bundles that contain a primitive. `top` is a bundle or any ancestor."""
     return (bundle for bundle in top.iter("bundle") if bundle.find("primitive") is not None)
 
 
 def runtime_of(bundle: Element) -> Element | None:
-    """The bundle's element `docker`, `podman` or `rkt`."""
+    """Return the bundle's `docker`, `podman` or `rkt` element."""
     return next((child for child in bundle if child.tag in RUNTIMES), None)
 
 
 def nodes_of(bundle: Element) -> list[str]:
-    """Names of its guest nodes, by the numbers of the replicas. Where another resource has the name, Pacemaker takes a longer one."""
+    """Return the names of a bundle's guest nodes, in replica order. As in Pacemaker, a longer name is used if a
+    resource has the usual one.
+    """
     runtime, name = runtime_of(bundle), bundle.get("id", "")
     if runtime is None or bundle.find("primitive") is None:
         return []
@@ -50,7 +57,7 @@ def nodes_of(bundle: Element) -> list[str]:
 
 
 def promoted_max(bundle: Element) -> int:
-    """How many replicas of the bundle may be promoted; 0 if what is inside is not promotable."""
+    """Return how many replicas of the bundle may be promoted, or 0 if its primitive is not promotable."""
     runtime = runtime_of(bundle)
     return 0 if runtime is None else _count(runtime.get("promoted-max") or runtime.get("masters"))
 
@@ -61,19 +68,21 @@ def _count(text: str | None) -> int:
 
 
 def containers_of(bundle: Element) -> dict[str, str]:
-    """The resource that runs a container -> its guest node."""
+    """Map the ID of each container resource of a bundle to its guest node."""
     runtime = runtime_of(bundle)
     kind = "" if runtime is None else runtime.tag
     return {f"{bundle.get('id')}-{kind}-{number}": name for number, name in enumerate(nodes_of(bundle))}
 
 
 def nodes_in(top: Element) -> list[str]:
-    """The guest nodes of all bundles, in the order of the document."""
+    """Return the guest nodes of all bundles, in document order."""
     return [name for bundle in filled(top) for name in nodes_of(bundle)]
 
 
 def port_on_machine(bundle: Element) -> str:
-    """The port of its daemons, if they have no addresses of their own: a machine has it only once. Else ""."""
+    """Return the control port of a bundle whose replicas have no addresses of their own, else "". A host can use that
+    port only once.
+    """
     network = bundle.find("network")
     if network is None or network.get("ip-range-start") or bundle.find("primitive") is None:
         return ""
@@ -86,8 +95,10 @@ def has_nodes(cib: Cib) -> bool:
 
 
 def resting(cib: Cib, members: tuple[str, ...]) -> Cib:
-    """What the scheduler is to see while these members of an older release are there. They would take turns with others as DC, and each
-    would start the containers anew with its own command."""
+    """Return a copy of the CIB that tells the scheduler that these members run an older release.
+
+    Such members could alternate with newer ones as DC, and each DC would restart the containers with its own command.
+    """
     marked = cib.copy()
     marked.root.set(RESTING, " ".join(members))
     return marked

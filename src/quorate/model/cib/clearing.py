@@ -1,4 +1,5 @@
-"""What is forgotten of the status section: by cleanup and refresh, and by the scheduler of what is no longer configured.
+"""Clear history from the status section: for cleanup and refresh, and when the scheduler removes what is no longer
+configured.
 
 Source: crm_resource(8), "--cleanup" and "--refresh"; the status sections of Pacemaker 2.1.5 clusters.
 """
@@ -15,12 +16,13 @@ from .status_marks import is_sought
 
 
 def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:
-    """Forget operations and failures; what is then unknown is looked for, also what is not configured any more.
+    """Clear operations and failures, and return whether anything changed. What is then unknown gets probed, even if no
+    longer configured.
 
-    `failures_only` removes the kept failure; a resource whose last operation failed is forgotten whole. Otherwise the
-    resource's whole history goes, or with `operation` that operation's records; what is under way stays, because it is
-    known (a resource that is deleted leaves nothing). None stands for all. Without `history` only the fail counts go, and
-    the failures kept for them.
+    With `failures_only`, the recorded failure is removed, and a resource whose last operation failed loses its whole
+    history. Otherwise the resource's whole history is removed, or with `operation` the records of that operation.
+    Pending operations stay, because they are known (a deleted resource leaves nothing). A filter that is None matches
+    everything. Without `history`, only the fail counts and their recorded failures are removed.
     """
     changed = False
     for state in _states(cib, cleared):
@@ -34,7 +36,9 @@ def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:
 
 
 def concerned(cib: Cib, cleared: HistoryCleared) -> list[Element]:
-    """What of the status section it is about: whole histories, though perhaps less of them is forgotten, and fail counts."""
+    """Return the status elements that a cleanup affects: the fail counts, and whole histories even if only part of one
+    is cleared.
+    """
     found: list[Element] = []
     for state in _states(cib, cleared):
         found += [
@@ -45,7 +49,7 @@ def concerned(cib: Cib, cleared: HistoryCleared) -> list[Element]:
 
 
 def find_failcounts(cib: Cib, cleared: HistoryCleared) -> list[Element]:
-    """Return the fail counts, and the times of the last failures, that it is about."""
+    """Return the fail counts and last-failure times that a cleanup affects."""
     return [pair for state in _states(cib, cleared) for pair in _failcounts(state, cleared)]
 
 
@@ -81,8 +85,10 @@ def _is_under_way(record: Element) -> bool:
 
 
 def _clear_kept_failures(state: Element, cleared: HistoryCleared) -> bool:
-    """Remove the node's last-failure records that a cleanup is about, and return whether there were any. With a fail count goes the failure
-    that was kept for it; what is known of the resource stays."""
+    """Remove the node's last-failure records that a cleanup affects, and return whether there were any.
+
+    Such a record is removed together with its fail count. The rest of the resource's history stays.
+    """
     changed = False
     for element in state.findall("lrm/lrm_resources/lrm_resource"):
         id = element.get("id", "")

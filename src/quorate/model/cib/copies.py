@@ -1,7 +1,9 @@
-"""Services that were found running on several nodes at once, though they may run once only: perhaps the only trace of a split brain.
+"""Record resources that were found active on several nodes although they may run only once. This may be the only trace
+of a split brain.
 
-Their data may be damaged, and the cluster ends such a state within seconds. So it is written down until somebody cleans up the service's
-history: as a transient attribute of each of these nodes, because a node loses its own when it restarts.
+Their data may be damaged, and the cluster resolves the state within seconds. So the finding is kept until the
+resource's history is cleaned up. It is stored as a transient attribute on each of the nodes, because a node loses its
+own attributes when it restarts.
 """
 
 from __future__ import annotations
@@ -17,21 +19,25 @@ from .holdings import ACTIVE_CODES, RC_NOT_RUNNING, number_in
 from .status import COMPLETE, PENDING, find_history, transition_target
 
 _PREFIX = "#found-twice-"
-_TIME_DIGITS_MAX = 11  # of a time in seconds that every clock can show; anybody who sets attributes may have written it
+# Keeps the time in a range that any clock can show. Anyone who can set attributes may have written the value.
+_TIME_DIGITS_MAX = 11
 _MANIFOLD = frozenset({"clone", "master", "bundle"})
 
 
 class Copies(msgspec.Struct, frozen=True, kw_only=True):
-    """A resource that was found running on several nodes. `at`: wall seconds. `holders`: the nodes that have the attribute."""
+    """A resource that was found active on several nodes."""
 
     resource: str
     nodes: tuple[str, ...]
-    at: int
-    holders: tuple[str, ...] = ()
+    at: int  # When it was found, in wall-clock seconds.
+    holders: tuple[str, ...] = ()  # The nodes that have the attribute.
 
 
 def found_twice(cib: Cib, result: entries.ActionResult, online: Collection[str], at: int) -> Copies | None:
-    """What a probe shows, if it shows that. `online`: of a node that is lost nobody knows what runs there."""
+    """Return the finding if this probe result shows that a resource is active on several nodes, else None.
+
+    Only the nodes in `online` count, because it is unknown what runs on a lost node.
+    """
     is_probe = (
         result.operation == "monitor" and not result.interval_ms and transition_target(result.key) == RC_NOT_RUNNING
     )
@@ -46,7 +52,9 @@ def found_twice(cib: Cib, result: entries.ActionResult, online: Collection[str],
 
 
 def _runs(history: Element) -> bool:
-    """Whether the resource runs, by the last answer of the agent. What is under way has none yet."""
+    """Return whether the resource is active according to the agent's last result. Pending operations have no result
+    yet.
+    """
     answers = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
     last = max(answers, key=lambda record: number_in(record, "call-id"), default=None)
     is_well = (
@@ -56,10 +64,12 @@ def _runs(history: Element) -> bool:
 
 
 def written(found: Copies, request: str) -> list[entries.AttributeUpdate]:
+    """Return the attribute updates that record a finding on its nodes."""
     return _marks(found, found.nodes, " ".join((str(found.at), *found.nodes)), request)
 
 
 def cleaned(found: Copies, request: str) -> list[entries.AttributeUpdate]:
+    """Return the attribute updates that delete a finding."""
     return _marks(found, found.holders, None, request)
 
 
@@ -72,7 +82,9 @@ def _marks(found: Copies, holders: tuple[str, ...], value: str | None, request: 
 
 
 def copies(root: Element) -> tuple[Copies, ...]:
-    """All that nobody has cleaned up, the first found first; of each service the last time. `root`: of a CIB."""
+    """Return the latest finding of each resource that has not been cleaned up, oldest first. `root` is the root of a
+    CIB.
+    """
     found: dict[str, Copies] = {}
     for state in root.iterfind("status/node_state"):
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):

@@ -1,13 +1,17 @@
-"""A resource's way to another node and back, as one constraint with times: what a drill writes before anything moves.
+"""Build the time-based location constraint that moves a resource to another node and back.
 
-Until the turn the resource prefers the other node, then its home until the end, then nothing. Whichever node is the DC carries it out. So
-the resource comes home whatever becomes of the one who has begun it, and nothing has to be taken back. The id is that of a preference by
-`crm resource move`: `crm resource clear` ends it at any time, and there is one at a time for a resource.
+A drill (a planned failover test) writes this constraint before anything moves. The resource prefers the other node
+until the turning time, then its home node until the end time, and then no node. Whichever node is the DC executes this.
+So the resource returns home whatever happens to the node that started the drill, and nothing has to be undone. The
+constraint has the same ID as one from `crm resource move`, so `crm resource clear` removes it at any time, and a
+resource has only one.
 
-Where the power of the home is to be cut, nothing may move before that, and the resource must go to the other node however soon its home has
-booted. So both nodes are preferred alike, but the home only while it has a mark: an attribute that it loses with its power.
+If the drill cuts the home node's power, nothing may move before that, and the resource must go to the other node
+however quickly the home node reboots. So both nodes get the same score, but the home node only while it has a marker
+attribute, which it loses with its power.
 
-An update of the nodes can move services in the same way: they come home although the node that leads it is lost.
+A rolling update of the nodes can move services in the same way, so that they return home even if the node that leads
+the update is lost.
 """
 
 from __future__ import annotations
@@ -17,16 +21,20 @@ from datetime import UTC, datetime
 from lxml import etree
 
 PREFERENCE = "cli-prefer-"
-RULES = "drill-"  # how the ids of its rules begin
-ALIKE = "500000"  # for two nodes: with INFINITY, the scores that keep the resource at home would not count any more
+RULES = "drill-"  # The ID prefix of the constraint's rules.
+# The score of both nodes. With INFINITY, the scores that keep the resource at home would no longer count.
+ALIKE = "500000"
 
 
 def detour(
     resource: str, home: str, target: str | None, *, turn: int, end: int, promoted: bool = False, mark: str = ""
 ) -> bytes:
-    """The constraint that moves a resource to `target` until `turn`, and home until `end`. `turn`, `end`: wall seconds. `target` None: only
-    the way home. `promoted`: it is about the promoted instance of a clone. `mark`: the resource leaves only when its home has lost this
-    attribute."""
+    """Return the constraint that moves a resource to `target` until `turn`, and then to `home` until `end`.
+
+    `turn` and `end` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`, the
+    constraint applies to the promoted instance of a clone. With `mark`, the resource leaves only when its home node has
+    lost the attribute of that name.
+    """
     location = etree.Element(
         "rsc_location", id=f"{PREFERENCE}{resource}", rsc=resource, role="Promoted" if promoted else "Started"
     )

@@ -1,8 +1,11 @@
-"""Digests of operation parameters: they stand in `lrm_rsc_op` and tell whether a resource's definition changed.
+"""Digests of operation parameters. They are stored in `lrm_rsc_op`, and show whether a resource's definition has
+changed.
 
-`op-digest` covers all parameters (for recurring operations the timeout too), `op-restart-digest` those whose change
-needs a restart (named in `op-force-restart`), `op-secure-digest` those that are not secret (the secret ones are named
-in `op-secure-params`). Source: the status sections of Pacemaker's scheduler corpus and `crm_resource --digests`.
+`op-digest` covers all parameters, and the timeout of a recurring operation. `op-restart-digest` covers those whose
+change needs a restart (listed in `op-force-restart`). `op-secure-digest` covers those that are not secret (the secret
+ones are listed in `op-secure-params`).
+
+Source: the status sections of Pacemaker's scheduler corpus and `crm_resource --digests`.
 """
 
 from __future__ import annotations
@@ -29,7 +32,9 @@ _ESCAPES = str.maketrans(
 
 
 def parameters_digest(parameters: Mapping[str, str]) -> str:
-    """md5 of ` <parameters name="value" .../>` and a newline, the names sorted by their bytes; nothing is left out."""
+    """Return the MD5 of ` <parameters name="value" .../>` and a newline, with all parameters, sorted by the bytes of
+    their names.
+    """
     pairs = "".join(
         f' {name}="{value.translate(_ESCAPES)}"' for name, value in sorted(parameters.items(), key=_by_bytes)
     )
@@ -41,13 +46,18 @@ def _by_bytes(pair: tuple[str, str]) -> bytes:
 
 
 def operation_digest(parameters: Mapping[str, str], *, interval_ms: int = 0) -> str:
-    """`op-digest`. `parameters`: those of resource and operation by plain name, and CRM_meta_timeout (milliseconds)
-    where the operation recurs; other CRM_meta_ values may stand there and do not count."""
+    """Return the `op-digest`.
+
+    `parameters` holds the parameters of the resource and the operation by plain name, and CRM_meta_timeout (in
+    milliseconds) for a recurring operation. Other CRM_meta_ values are ignored.
+    """
     return parameters_digest(_plain(parameters, keep_timeout=interval_ms > 0))
 
 
 def restart_digest(parameters: Mapping[str, str], restart_names: Collection[str], *, interval_ms: int = 0) -> str:
-    """`op-restart-digest`: only the parameters in `restart_names` (those that the agent cannot reload)."""
+    """Return the `op-restart-digest`, which covers only the parameters in `restart_names` (those that the agent cannot
+    reload).
+    """
     chosen = {name: value for name, value in parameters.items() if name in restart_names}
     return parameters_digest(_plain(chosen, keep_timeout=interval_ms > 0))
 
@@ -55,8 +65,10 @@ def restart_digest(parameters: Mapping[str, str], restart_names: Collection[str]
 def secure_digest(
     parameters: Mapping[str, str], private_names: Collection[str], *, declared: Collection[str] | None = None
 ) -> str:
-    """`op-secure-digest`: without the private ones, without the timeout, and, where `declared` is given, only
-    parameters that the agent's metadata declares."""
+    """Return the `op-secure-digest`, which omits the private parameters and the timeout.
+
+    If `declared` is given, it covers only those parameters, which are the ones in the agent's metadata.
+    """
     chosen = {
         name: value
         for name, value in parameters.items()

@@ -1,7 +1,8 @@
-"""The document: parsing without trust, sections, version, index of ids, digests.
+"""The CIB document: parsing of untrusted XML, sections, version, the index of IDs, and digests.
 
-Text between elements is not part of a CIB and is dropped when parsing; comments stay, processing instructions go.
-Entities and document types are refused, so that neither expansion nor a foreign file can enter.
+Text between elements is not part of a CIB and is dropped when parsing, as are processing instructions. Comments are
+kept. Entities and document types are refused, which rules out entity expansion and the inclusion of other files.
+
 Source: Pacemaker Explained, "Configuration"; digests as `cibadmin --md5-sum` and `--md5-sum-versioned` print them.
 """
 
@@ -27,7 +28,8 @@ from quorate.model.zones import Zone
 Element = etree._Element
 Index = dict[
     str, dict[Element, None]
-]  # elements by an id, in order; thousands may name the same one, and each can be taken out at once
+    # An ordered set of elements for each ID. Thousands may refer to one ID, and each can be removed in constant time.
+]
 
 BYTES_MAX = 256 * 1024 * 1024
 VERSION_MAX = 2**31 - 1
@@ -37,7 +39,7 @@ OPTIONAL_SECTIONS = ("rsc_defaults", "op_defaults", "acls", "tags", "alerts", "f
 CONFIGURATION_SECTIONS = REQUIRED_SECTIONS + OPTIONAL_SECTIONS
 SECTIONS = ("all", "cib", "configuration", "status", *CONFIGURATION_SECTIONS)
 REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then", "template", "id-ref", "reference", "ref")
-# left out of the digest that travels with patch sets: they tell who wrote, not what
+# Omitted from the digest of patch sets, because they record who wrote the document and not its content.
 _VOLATILE = (b"crm-debug-origin", b"cib-last-written", b"update-origin", b"update-client", b"update-user")
 
 _documents = itertools.count(1)
@@ -56,7 +58,7 @@ class CibVersion(msgspec.Struct, frozen=True, order=True, array_like=True):
 
 
 class CibError(Exception):
-    """A document or fragment that cannot be used; `report` says where and what to do."""
+    """A document or fragment cannot be used. `report` gives the location and the remedy."""
 
     def __init__(self, report: Flaw) -> None:
         super().__init__(report)
@@ -67,6 +69,7 @@ class CibError(Exception):
 
     @property
     def said(self) -> Said:
+        """Return the error as a localized message."""
         return self.report.said
 
 
@@ -94,9 +97,11 @@ _PARSERS = tuple(
 
 
 def parse_fragment(data: bytes, *, recover: bool = False) -> Element:
-    """An element from bytes, without blanks, comments kept; raises CibError for whatever is not plain XML.
+    """Parse XML into an element, dropping whitespace and keeping comments. Raises CibError for anything that is not
+    plain XML.
 
-    `recover` reads on after mismatched tags as Pacemaker's tools do with a file: to look at it, never to store it.
+    With `recover`, parsing continues after mismatched tags, as Pacemaker's tools do with a file. Use this only to
+    inspect a document, never to store it.
     """
     if len(data) > BYTES_MAX:
         what, remedy = say("configuration.too-large", size=len(data)), say("configuration.size-bound", most=BYTES_MAX)
@@ -117,7 +122,7 @@ def parse_fragment(data: bytes, *, recover: bool = False) -> Element:
 
 
 def _strip_text(root: Element) -> None:
-    """Drop what stands between elements; entity references (there is no DTD that could define them) are an error."""
+    """Drop the text between elements. Entity references are an error, because there is no DTD that could define them."""
     for node in root.iter(etree.Entity):
         what = say("configuration.entity", entity=str(node.text))
         raise _error("cib-entity", what, remedy=say("configuration.write-character"), line=line_of(node))
@@ -150,10 +155,10 @@ def _integer(root: Element, name: str) -> int:
 
 
 class Cib:
-    """A document with one owner. Change it through `Edit` or `apply`; after a change by other means call `touch`.
+    """A CIB document with one owner. Change it through `Edit` or `apply`; after any other change, call `touch`.
 
-    The index holds the ids of the configuration section only (they are unique there; ids of the status section repeat
-    those of resources). It is built at the first need and kept up to date by `Edit`.
+    The index holds only the IDs of the configuration section, where they are unique; the status section repeats the IDs
+    of resources. It is built on first use and kept up to date by `Edit`.
     """
 
     __slots__ = (
@@ -175,17 +180,20 @@ class Cib:
         self._configuration_changes = next(_documents) << 32
         self._digest_cache: tuple[int, str] | None = None
         self._text_cache: tuple[int, bytes] | None = None
-        self.histories: dict[tuple[str, str], Element] = {}  # of `status`: (node, resource) -> where it last was
+        # A cache for the `status` module: the element in which the history of (node, resource) was last found.
+        self.histories: dict[tuple[str, str], Element] = {}
         self.options: tuple[int, tuple[int, Zone], Reading] | None = (
-            None  # of `reading_at`: as of which change, wall second and time zone
+            # A cache for `reading_at`, keyed by the change counter, the wall-clock second and the time zone.
+            None
         )
         self.derived: dict[
             str, tuple[int, object]
-        ] = {}  # what others keep of the configuration: as of which change, and it
+            # Values that other modules derive from the configuration, each with the change counter for which it is valid.
+        ] = {}
 
     @classmethod
     def parse(cls, data: bytes, *, recover: bool = False) -> Cib:
-        """A document with at least a configuration and version numbers; whether it is valid tells `validate`."""
+        """Parse a document that has at least a configuration and version numbers. Use `validate` to check the rest."""
         root = parse_fragment(data, recover=recover)
         if root.tag != "cib":
             what = say("configuration.other-root", element=str(root.tag))
@@ -219,8 +227,11 @@ class Cib:
 
     @classmethod
     def restored(cls, root: Element, changes: int) -> Cib:
-        """A document as it stood in another process, with the `configuration_changes` that others there have noted. Documents made later
-        have greater ones."""
+        """Restore a document from another process, with its value of `configuration_changes`, on which caches there
+        were keyed.
+
+        Documents that are created later get greater values.
+        """
         global _documents
         made = cls(root)
         made._configuration_changes = changes
@@ -228,7 +239,9 @@ class Cib:
         return made
 
     def serialize(self, pretty: bool = False) -> bytes:
-        """UTF-8 without declaration: compact, or with two blanks for each level and a final newline."""
+        """Return UTF-8 without an XML declaration: compact, or if `pretty`, indented by two spaces per level and with a
+        final newline.
+        """
         text: bytes = etree.tostring(self._root, encoding="utf-8", xml_declaration=False, pretty_print=pretty)
         return text
 
@@ -249,12 +262,14 @@ class Cib:
 
     def _child(self, name: str) -> Element:
         found = next(self._root.iterchildren(name), None)
-        if found is None:  # only by a change behind Edit's back
+        if found is None:  # This happens only after a change that bypassed `Edit`.
             found = etree.SubElement(self._root, name)
         return found
 
     def section(self, name: str | None) -> Element | None:
-        """The element of a scope name (`SECTIONS`); None if an optional section is not there. ValueError if unknown."""
+        """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises
+        ValueError for an unknown name.
+        """
         if name is None or name in ("all", "cib"):
             return self._root
         if name == "configuration" or name == "status":
@@ -274,33 +289,35 @@ class Cib:
             self._root.set(name, str(getattr(version, name)))
 
     def touch(self) -> None:
-        """The document was changed by other means than `Edit`: forget what was derived from it."""
+        """Invalidate everything derived from the document, after it was changed by other means than `Edit`."""
         self._ids = None
         self._references = None
         self._configuration_changes += 1
 
     @property
     def configuration_changes(self) -> int:
-        """Grows with each change of the configuration section, and no two documents share a value: a cheap key for what
-        others derive from it."""
+        """Return a counter that grows with each change of the configuration section.
+
+        No two documents share a value, so it is a cheap cache key for anything derived from the configuration.
+        """
         return self._configuration_changes
 
     def ids(self) -> Index:
-        """Every id of the configuration, with its elements (more than one only in an invalid document)."""
+        """Return every ID of the configuration with its elements. An ID has more than one only in an invalid document."""
         if self._ids is None:
             self._build_index()
         assert self._ids is not None
         return self._ids
 
     def references(self) -> Index:
-        """An index that gives, for each id, the elements of the configuration that refer to it (`rsc`, `first`, `id-ref`, obj_ref, ...)."""
+        """Return, for each ID, the configuration elements that refer to it (`rsc`, `first`, `id-ref`, obj_ref, ...)."""
         if self._references is None:
             self._build_index()
         assert self._references is not None
         return self._references
 
     def find_id(self, id: str) -> Element | None:
-        """The element with this id: of the configuration, else the first one in the status section."""
+        """Return the element with this ID in the configuration, or else the first one in the status section."""
         for element in self.ids().get(id, ()):
             if element.get("id") == id and self.contains(element):
                 return element
@@ -308,7 +325,7 @@ class Cib:
         return found[0] if found else None
 
     def configured(self, id: str) -> Element | None:
-        """The element of the configuration with this id."""
+        """Return the configuration element with this ID."""
         return next(iter(self.ids().get(id, ())), None)
 
     def contains(self, element: Element) -> bool:
@@ -322,7 +339,7 @@ class Cib:
         self._references = {}
         for configuration in self._root.findall("configuration")[
             :1
-        ]:  # none is made here: a check may be about to miss it
+        ]:  # Do not create a missing section here, because validation may be about to report it.
             self.index_subtree(configuration)
 
     def index_subtree(self, top: Element) -> None:
@@ -337,7 +354,9 @@ class Cib:
                 self._references.setdefault(target, {})[element] = None
 
     def unindex_subtree(self, top: Element) -> None:
-        """Take a subtree out of the index: it leaves the configuration, or is about to be indexed anew. `Edit` calls this."""
+        """Remove a subtree from the index, because it leaves the configuration or is about to be reindexed. `Edit`
+        calls this.
+        """
         if self._ids is None or self._references is None:
             return
         for element in top.iter(etree.Element):
@@ -351,21 +370,23 @@ class Cib:
         self._configuration_changes += 1
 
     def digest(self) -> str:
-        """The digest that Pacemaker puts on patch sets for this document (cibadmin --md5-sum-versioned)."""
+        """Return the digest that Pacemaker puts on patch sets for this document (cibadmin --md5-sum-versioned)."""
         return document_digest(self._root)
 
     def disk_digest(self) -> str:
-        """The digest that Pacemaker keeps beside a stored CIB (cibadmin --md5-sum)."""
+        """Return the digest that Pacemaker keeps beside a stored CIB (cibadmin --md5-sum)."""
         return hashlib.md5(b" " + compact(self._root) + b"\n", usedforsecurity=False).hexdigest()
 
     def config_digest(self) -> str:
-        """A digest of the configuration section alone, kept until it changes."""
+        """Return a digest of the configuration section alone. It is cached until the section changes."""
         if self._digest_cache is None or self._digest_cache[0] != self._configuration_changes:
             self._digest_cache = (self._configuration_changes, hashlib.sha256(self.configuration_text()).hexdigest())
         return self._digest_cache[1]
 
     def configuration_text(self) -> bytes:
-        """The configuration section, kept until it changes: to write it out takes long where it is large, and several need it."""
+        """Return the serialized configuration section. It is cached, because serializing a large one is slow and
+        several callers need it.
+        """
         if self._text_cache is None or self._text_cache[0] != self._configuration_changes:
             text = etree.tostring(self.configuration, encoding="utf-8", xml_declaration=False)
             self._text_cache = (self._configuration_changes, text)
@@ -373,12 +394,12 @@ class Cib:
 
 
 def line_of(element: Element) -> int | None:
-    """The line in the text it was parsed from, where it was parsed."""
+    """Return the element's line number in the text that it was parsed from, or None if it was not parsed."""
     return cast("int | None", element.sourceline)
 
 
 def detach(element: Element) -> None:
-    """Take the element out of its parent, if it has one."""
+    """Remove the element from its parent, if it has one."""
     parent = element.getparent()
     if parent is not None:
         parent.remove(element)
@@ -389,8 +410,11 @@ def is_comment(node: Element) -> bool:
 
 
 def attributes_of(element: Element) -> list[tuple[str, str]]:
-    """The attributes of an element, in their order. lxml looks each value up by its name, which takes the square of the time where there
-    are thousands."""
+    """Return the attributes of an element in order.
+
+    lxml looks up each value by name, which takes quadratic time with thousands of attributes, so an XPath is used for
+    large elements.
+    """
     attributes = element.attrib
     if len(attributes) > _FEW:
         return list(zip(cast("list[str]", attributes.keys()), _values(element), strict=True))
@@ -402,12 +426,12 @@ _values = cast("Callable[..., list[str]]", etree.XPath("@*", smart_strings=False
 
 
 def element_xpath(expression: str) -> Callable[..., list[Element]]:
-    """A compiled XPath that yields elements; variables are given by keyword."""
+    """Compile an XPath that selects elements. Its variables are passed as keyword arguments."""
     return cast("Callable[..., list[Element]]", etree.XPath(expression, smart_strings=False))
 
 
 def identity(element: Element) -> tuple[str | None, list[str]]:
-    """The id that an element of the configuration defines, and the ids it refers to."""
+    """Return the ID that a configuration element defines, and the IDs that it refers to."""
     tag = element.tag
     if tag in _REFERRING_BY_ID:
         target = element.get("id")
@@ -428,7 +452,7 @@ def _drop(index: Index, key: str, element: Element) -> None:
 
 
 def ancestors(element: Element) -> Iterator[Element]:
-    """The element itself, then its parents up to the top."""
+    """Yield the element itself, and then its ancestors up to the root."""
     current: Element | None = element
     while current is not None:
         yield current
@@ -440,10 +464,10 @@ _tag_end = lazy_pattern(rb"<!--.*?-->|<[^<>]*>", re.DOTALL)
 
 
 def compact(root: Element) -> bytes:
-    r"""One line of XML as Pacemaker writes it: as libxml does, with apostrophes in attributes escaped too.
+    r"""Serialize XML on one line as Pacemaker does: like libxml, but with apostrophes in attributes escaped too.
 
-    Line breaks and tabs in attributes become \n, \r and four blanks. libxml leaves an apostrophe inside double quotes
-    alone, so every apostrophe of a tag stands in an attribute value.
+    Line breaks and tabs in attributes become \n, \r and four spaces. libxml leaves an apostrophe inside double quotes
+    alone, so every apostrophe in a tag is in an attribute value.
     """
     text: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
     if b"'" not in text and b"&#" not in text and b"\x7f" not in text:
@@ -470,7 +494,7 @@ _PACEMAKER_ESCAPES = (
 
 
 def document_digest(root: Element) -> str:
-    """md5 of the compact text without the volatile attributes of any element; comments count."""
+    """Return the MD5 of the compact text without the volatile attributes of any element. Comments are included."""
     text = compact(root)
     if any(name in text for name in _VOLATILE):
         text = _tag_end.sub(_without_volatile, text)

@@ -1,8 +1,8 @@
-"""Changing a document in place: recorded, undoable, and told afterwards as a patch set.
+"""Change a CIB in place, with a record of the change that can be undone or turned into a patch set.
 
-An `Edit` costs what it changes, not what the document holds. The patch set follows from the record: first what was
-removed (in order, with the paths of that moment), then the rest in the order of the document, as Pacemaker writes one. Who
-applies it creates and moves last, by position.
+The cost of an `Edit` depends on the size of the change, not of the document. As in Pacemaker, the patch set lists the
+removals first (in order, with the paths that they had at the time), and then the other changes in document order. When
+it is applied, creations and moves come last, by position.
 """
 
 from __future__ import annotations
@@ -23,7 +23,9 @@ CROWDED = "cib-crowded"
 
 
 def element_path(element: Element) -> str:
-    """The path that patch sets use: by id where there is one, else by id-ref, else by place among those alike."""
+    """Return an element's path for patch sets. Each step uses the ID, or else the id-ref, or else the position among
+    siblings with that tag.
+    """
     steps = []
     current: Element | None = element
     while current is not None:
@@ -41,7 +43,9 @@ def element_path(element: Element) -> str:
 
 
 def quoted(text: str) -> str:
-    """An XPath string literal. A text with both kinds of quotes cannot be written as one; ids have neither."""
+    """Return an XPath string literal. A text with both kinds of quotes cannot be written as one, but IDs contain
+    neither.
+    """
     return f"'{text}'" if "'" not in text else f'"{text}"'
 
 
@@ -55,7 +59,7 @@ def _ordinal(element: Element, parent: Element | None) -> str:
 
 
 class Edit:
-    """One change. Use it, then read `patch`, or `undo` it. Not to be reused after `undo`."""
+    """One change of a CIB. Make the modifications, and then call `patch` or `undo`. Do not reuse it after `undo`."""
 
     __slots__ = (
         "cib",
@@ -72,22 +76,27 @@ class Edit:
     )
 
     def __init__(self, cib: Cib, *, attributes_max: int | None = None) -> None:
-        """Begin a change of `cib`. `attributes_max`: with how many an element gets no more (CibError); None: any number, however long it
-        takes."""
+        """Begin a change of `cib`.
+
+        Adding an attribute to an element that already has `attributes_max` raises CibError. None means no limit,
+        however slow that is.
+        """
         self.cib = cib
         self._attributes_max = attributes_max
-        self.modified: dict[Element, list[tuple[str, str]]] = {}  # element -> its attributes before
+        self.modified: dict[Element, list[tuple[str, str]]] = {}  # The attributes that each element had before.
         self.inserted: dict[Element, None] = {}
         self.moved: dict[Element, None] = {}
-        self.removed: list[tuple[str, int | None, Element]] = []  # path, position of a comment, what was removed
-        self.former: dict[Element, Element] = {}  # what was removed -> where it stood
-        self.parents: dict[Element, None] = {}  # whose children changed
-        self.arranged: dict[Element, list[str]] = {}  # attributes that are told though only their place changed
+        # The path, the position (for a comment), and the removed element.
+        self.removed: list[tuple[str, int | None, Element]] = []
+        self.former: dict[Element, Element] = {}  # The former parent of each removed element.
+        self.parents: dict[Element, None] = {}  # The elements whose children changed.
+        # Attributes to list in the patch set although only their position changed.
+        self.arranged: dict[Element, list[str]] = {}
         self._undo: list[Callable[[], None]] = []
         self._configuration: dict[Element, bool] = {}
 
     def set(self, element: Element, name: str, value: str | None) -> None:
-        """Set an attribute, or remove it with None. Nothing is recorded when it has that value already."""
+        """Set an attribute, or remove it if `value` is None. Nothing is recorded if it already has that value."""
         present = element.get(name)
         if present == value:
             return
@@ -106,7 +115,9 @@ class Edit:
             self.cib.index_subtree(element)
 
     def arrange(self, element: Element, attributes: list[tuple[str, str]], told: list[str]) -> None:
-        """Give an element these attributes in this order. The patch set also names those `told`, whose value stays."""
+        """Give an element these attributes in this order. The patch set also lists those in `always_listed`, even if
+        their value is unchanged.
+        """
         self._before(element)
         indexed = self._in_configuration(element)
         self._note(indexed)
@@ -120,12 +131,14 @@ class Edit:
         self.arranged[element] = told
 
     def insert(self, parent: Element, position: int | None, element: Element) -> None:
-        """Put a detached element under `parent`, at the end when position is None or there are fewer."""
+        """Insert a detached element under `parent`. It is appended if `position` is None or beyond the last child."""
         self.put(parent, parent[position] if position is not None and position < len(parent) else None, element)
 
     def put(self, parent: Element, before: Element | None, element: Element) -> None:
-        """Put a detached element under `parent`, before one of its children or at the end. Nothing is counted: there may be many, and many
-        to put in."""
+        """Insert a detached element under `parent`, before one of its children or at the end.
+
+        Unlike `insert`, this does not count children, so it is fast for many insertions among many siblings.
+        """
         indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
         self._note(indexed)
         _join(parent, before, element)
@@ -168,8 +181,9 @@ class Edit:
         self._undo.append(undo)
 
     def move(self, element: Element, before: Element | None, *, always: bool = False) -> None:
-        """Give an element another place among its siblings: before one of them, or at the end. `always`: it counts as moved, though it
-        stands there."""
+        """Move an element among its siblings: before one of them, or to the end. With `always`, record a move even if
+        it is already there.
+        """
         parent = element.getparent()
         if parent is None:
             raise SaidError(say("configuration.root-rests"))
@@ -190,7 +204,7 @@ class Edit:
         self._undo.append(undo)
 
     def undo(self) -> None:
-        """Take everything back, in reverse order. The index follows."""
+        """Undo all modifications in reverse order, and update the index."""
         for action in reversed(self._undo):
             action()
         if any(self._configuration.values()):
@@ -199,7 +213,7 @@ class Edit:
 
     @property
     def configuration_changed(self) -> bool:
-        """Whether the configuration section is other than before."""
+        """Return whether the configuration section differs from before."""
         if any(path.startswith("/cib/configuration") for path, _, _ in self.removed):
             return True
         if any(
@@ -220,7 +234,9 @@ class Edit:
         return bool(before) and any(before.get(name) != root.get(name) for name in ("validate-with", "crm_feature_set"))
 
     def is_durable(self, source: CibVersion) -> bool:
-        """Whether it concerns what must be on disk: the configuration, its schema or its epochs."""
+        """Return whether the change must be written to disk, because it affects the configuration, its schema or its
+        epochs.
+        """
         now = self.cib.version
         epochs = (now.admin_epoch, now.epoch) != (source.admin_epoch, source.epoch)
         return epochs or self.configuration_changed or self.schema_changed
@@ -234,7 +250,7 @@ class Edit:
         )
 
     def patch(self, source: CibVersion) -> bytes:
-        """The version 2 patch set from the document of version `source` to the document as it stands."""
+        """Return the version 2 patch set from the document of version `source` to the current document."""
         diff = new_patchset(source, self.cib.version)
         for path, position, _ in self.removed:
             change = etree.SubElement(diff, "change", operation="delete", path=path)
@@ -256,7 +272,8 @@ class Edit:
                 if parent is None or not self._attached(parent) or self.is_new(parent):
                     continue
                 at = place.of(element)
-                after = (math.inf,) if operation == "move" else ()  # told once what is inside it has been
+                # A move is listed after the changes inside the moved element.
+                after = (math.inf,) if operation == "move" else ()
                 changes.append(
                     ((*at, *after), partial(_describe_placing, diff, operation, element, parent, int(at[-1])))
                 )
@@ -266,7 +283,7 @@ class Edit:
         return text
 
     def is_new(self, element: Element) -> bool:
-        """Whether it or something above it was created by this edit."""
+        """Return whether this edit created the element or one of its ancestors."""
         current: Element | None = element
         while current is not None:
             if current in self.inserted:
@@ -293,7 +310,9 @@ class Edit:
         self._undo.append(undo)
 
     def _in_configuration(self, element: Element) -> bool:
-        """Whether it stands in the configuration section; asked while it is attached, remembered for later."""
+        """Return whether an element is in the configuration section. The first call must come while it is attached; the
+        answer is cached.
+        """
         known = self._configuration.get(element)
         if known is not None:
             return known
@@ -309,7 +328,7 @@ class Edit:
         return inside
 
     def _is_configuration(self, parent: Element, element: Element) -> bool:
-        """The section itself: a patch may take it away and put another in its place."""
+        """Return whether the element is the configuration section itself, which a patch may remove and replace."""
         if element.tag != "configuration" or parent is not self.cib.root:
             return False
         self._configuration[element] = True
@@ -339,7 +358,7 @@ def crowded(element: Element, most: int) -> Flaw:
 
 
 class _Places:
-    """Where elements stand, as numbers that sort in the order of the document: the position at each level."""
+    """Computes sort keys in document order. The key of an element is its position at each level."""
 
     def __init__(self) -> None:
         self._known: dict[Element, tuple[float, ...]] = {}
@@ -350,7 +369,7 @@ class _Places:
             parent, before = element.getparent(), element.getprevious()
             if parent is None:
                 found = ()
-            elif before is not None and before in self._known:  # without counting all before it
+            elif before is not None and before in self._known:  # This avoids counting all earlier siblings.
                 found = (*self._known[before][:-1], self._known[before][-1] + 1)
             else:
                 found = (*self.of(parent), parent.index(element))
@@ -369,7 +388,9 @@ def new_patchset(source: CibVersion, target: CibVersion) -> Element:
 
 
 def _describe_attributes(diff: Element, element: Element, before: list[tuple[str, str]], told: Collection[str]) -> None:
-    """Add the changes of an element's attributes to a patch set. `told`: names to list though their value is the old one."""
+    """Add the changes of an element's attributes to a patch set. The names in `always_listed` are included even if
+    their value is unchanged.
+    """
     old = dict(before)
     new = dict(attributes_of(element))
     if old == new and not told:

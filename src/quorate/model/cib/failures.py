@@ -1,7 +1,8 @@
-"""The failed operation for which a node is fenced: which resource, and what its agent said.
+"""Find the failed operation for which a node is fenced: the resource, and the error that its agent reported.
 
-Decided here: which of a resource's failures on the node is the cause (a stop before anything else, then the newest), and what the history
-of fencing says of a cause (`failed_resource`, `is_asked`). What members of earlier releases have written there has no code, only a text.
+If a resource has several failures on the node, a failed stop counts as the cause, and otherwise the newest. This module
+also interprets a cause in the fencing history (`failed_resource`, `is_requested`). Causes that were written by earlier
+releases have no message code, only a text.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ _OF_A_FAILURE = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed
 
 
 def failed_resource(cause: Said) -> str:
-    """The resource for whose failure a node is fenced; "" if it was lost, or somebody asked for it."""
+    """Return the resource whose failure caused a fencing, or "" if the node was lost or the fencing was requested."""
     if isinstance(cause, Sentence):
         return str(cause.fields["resource"]) if cause.code in _CODES else ""
     found = _OF_A_FAILURE.match(cause)
@@ -39,13 +40,17 @@ def failed_resource(cause: Said) -> str:
 
 
 def is_asked(cause: Said) -> bool:
-    """Whether a node is fenced because somebody wants it."""
+    """Return whether a node is fenced on request."""
     return cause.code == _ASKED if isinstance(cause, Sentence) else cause.startswith("asked for by ")
 
 
 def failure_on(cib: Cib, node: str, resource: str = "") -> Said:
-    """What of the resource failed on the node and with which error; "" if its history there has no failure. Without a resource: the
-    stop that failed last. An instance of a clone may stand in the status by the plain name."""
+    """Return a message that says which operation of the resource failed on the node and why, or "" if its history there
+    has no failure.
+
+    Without a resource, describe the stop that failed last. A clone instance may be recorded in the status under its
+    plain name.
+    """
     state = find_node_state(cib, node)
     found = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     wanted = (resource, resource.partition(":")[0])

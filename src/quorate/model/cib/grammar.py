@@ -1,9 +1,11 @@
-"""What may stand in a configuration, as tables: for each element its attributes, children and conditions.
+"""The grammar of a CIB's configuration, as tables: the attributes, children and extra conditions of each element.
 
-One grammar for all schema generations: old and new spellings are accepted side by side (master and clone, Master and
-Promoted, acl_user and acl_target), because documents of every generation must load. Free content (the status section)
-is not described. Source: Pacemaker Explained and the schemas of Pacemaker 1.0 to 4.0, whose verdicts on the scheduler
-corpus are compared in tests/property/test_cib_schema.py.
+`schema` validates documents against it. One grammar covers all schema versions, because documents of every version must
+load. So old and new spellings are both accepted (master and clone, Master and Promoted, acl_user and acl_target). Free
+content (the status section) is not described.
+
+Source: Pacemaker Explained and the schemas of Pacemaker 1.0 to 4.0, whose verdicts on the scheduler corpus are compared
+in tests/property/test_cib_schema.py.
 """
 
 from __future__ import annotations
@@ -20,12 +22,12 @@ MANY = 1 << 30
 
 
 class AttributeType(msgspec.Struct, frozen=True, kw_only=True):
-    """A type of attribute value: `matches` decides, `text` names it in messages. `names` an id or `refers` to one."""
+    """A type of attribute value."""
 
-    text: Said
-    matches: Callable[[str], bool]
-    is_id: bool = False
-    is_reference: bool = False
+    text: Said  # The name of the type in messages.
+    matches: Callable[[str], bool]  # Returns whether a value is valid.
+    is_id: bool = False  # The value defines an ID.
+    is_reference: bool = False  # The value refers to an ID.
 
 
 def _pattern(expression: str) -> Callable[[str], bool]:
@@ -57,12 +59,13 @@ Check = Callable[[Element], Sentence | None]
 
 
 class Shape(msgspec.Struct, frozen=True, kw_only=True):
-    """One element. `children`: tag -> (least, most). `check`: what tables cannot say; its answer is the complaint."""
+    """The grammar of one element."""
 
     attributes: Mapping[str, AttributeType] = msgspec.field(default_factory=dict)
     required: tuple[str, ...] = ()
+    # The minimum and maximum count of each child tag.
     children: Mapping[str, tuple[int, int]] = msgspec.field(default_factory=dict)
-    check: Check | None = None
+    check: Check | None = None  # Checks what the tables cannot express, and returns an error message or None.
 
 
 def _any(*tags: str) -> dict[str, tuple[int, int]]:
@@ -622,7 +625,7 @@ ROOT = Shape(
     children={"configuration": (1, 1), "status": (0, 1)},
 )
 
-# elements whose id is a name of something outside the document, and need not be unique
+# Elements whose `id` names something else, such as a node or a user, and need not be unique.
 OUTSIDE_IDS = frozenset({"node", "acl_target", "obj_ref", "resource_ref", "role", "role_ref"})
 SCHEMA_NAMES = lazy_pattern(
     r"none|pacemaker-next|pacemaker-0\.[67]|transitional-0\.6|pacemaker-1\.[0-3]"

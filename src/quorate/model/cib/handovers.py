@@ -1,8 +1,10 @@
-"""A node whose cluster software is replaced while its services run (`quorate reload`): a private attribute of the node says so.
+"""Keep a node's operation history across `quorate reload`, which replaces the cluster software while the services keep
+running.
 
-The next manager goes on with what the former one ran. So the node's history holds, but for two things: nobody watches the services until
-their monitors are asked for again, and what is not clear from the history is looked for, as after any start of a manager. So is what the
-node itself remembers otherwise: it may have stopped or started something while it was cut off.
+A private node attribute marks the node during the reload. The next manager continues with what the previous one ran, so
+the node's history stays valid, with two exceptions. No service is monitored until its monitor is requested again. And a
+resource whose state is unclear from the history is probed, as after any start of a manager. So is a resource that the
+node itself remembers differently, because the node may have stopped or started it while it was cut off.
 """
 
 from __future__ import annotations
@@ -16,9 +18,9 @@ from .private import known_attribute
 from .remotes import is_connection_element
 from .status_marks import is_sought
 
-ATTRIBUTE = "#reload"  # its value is the time at which it was set
+ATTRIBUTE = "#reload"  # Its value is the time at which it was set.
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"
-_FOUND = {0: STARTED, 7: STOPPED, 8: PROMOTED, 190: STARTED, 191: PROMOTED}  # by a monitor
+_FOUND = {0: STARTED, 7: STOPPED, 8: PROMOTED, 190: STARTED, 191: PROMOTED}
 _DONE = {
     "start": STARTED,
     "migrate_from": STARTED,
@@ -34,8 +36,12 @@ def is_replaced(cib: Cib, node: str) -> bool:
 
 
 def hand_over(cib: Cib, node: str, active: Collection[str], *, arrivals: bool = True) -> None:
-    """The node's next manager is here, in the same boot. `active`: what may run there, by what the former one has left to it. `arrivals`:
-    what has come by live migration is clear, too; members of an earlier release look for it."""
+    """Update a node's history when its next manager has joined, in the same boot.
+
+    `active` lists the resources that may run there, according to what the previous manager left behind. With
+    `arrivals`, a resource that arrived by live migration also counts as clear; members of an earlier release probe for
+    it instead.
+    """
     ends = ("_last_0", "_migrate_from_0") if arrivals else ("_last_0",)
     clear = [each for each in _histories(cib, node) if _is_clear(each, ends)]
     kept = [each for each in clear if (each.get("id") in active) == (_condition(_last(each, ends)) != STOPPED)]
@@ -48,13 +54,17 @@ def hand_over(cib: Cib, node: str, active: Collection[str], *, arrivals: bool = 
 
 
 def active_on(cib: Cib, node: str) -> dict[str, bool]:
-    """What certainly runs there by the node's history, and whether it is promoted."""
+    """Return the resources that are certainly active on the node according to its history, each with whether it is
+    promoted.
+    """
     conditions = {each.get("id", ""): _condition(newest_record(each)) for each in _histories(cib, node)}
     return {id: found == PROMOTED for id, found in conditions.items() if found in (STARTED, PROMOTED)}
 
 
 def last_call(cib: Cib) -> int:
-    """The highest number of an operation in the status section. Of two operations the one with the higher number is the later one."""
+    """Return the highest call ID in the status section. Of two operations, the one with the higher call ID is the later
+    one.
+    """
     return max((number_in(record, "call-id") for record in cib.status.iter("lrm_rsc_op")), default=0)
 
 
@@ -64,13 +74,13 @@ def _histories(cib: Cib, node: str) -> list[Element]:
 
 
 def _last(resource: Element, ends: tuple[str, ...]) -> Element | None:
-    """The latest of the records whose IDs end so."""
+    """Return the latest of the records whose IDs end with one of the suffixes."""
     found = [each for each in resource.findall("lrm_rsc_op") if each.get("id", "").endswith(ends)]
     return max(found, key=lambda each: number_in(each, "call-id"), default=None)
 
 
 def _is_clear(resource: Element, ends: tuple[str, ...]) -> bool:
-    """Whether nothing is under way but monitors, and the last operation alone says the same as all of them."""
+    """Return whether only monitors are pending, and the last operation alone shows the same state as the whole history."""
     single = [each for each in resource.iterchildren("lrm_rsc_op") if each.get("interval", "0") == "0"]
     is_under_way = any(number_in(each, "op-status") == status.PENDING for each in single)
     if is_under_way or is_sought(resource) or ARRIVING in resource.attrib:
@@ -80,7 +90,7 @@ def _is_clear(resource: Element, ends: tuple[str, ...]) -> bool:
 
 
 def _condition(record: Element | None) -> str:
-    """The state in which the operation has left the resource, or found it; "" if that is not clear."""
+    """Return the state in which an operation left or found the resource, or "" if that is unclear."""
     if record is None or number_in(record, "op-status") != status.COMPLETE:
         return ""
     rc, operation = number_in(record, "rc-code"), record.get("operation", "")

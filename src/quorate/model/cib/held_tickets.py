@@ -1,10 +1,12 @@
-"""Carries granted tickets across a stop of the whole cluster in which services keep running, as for an upgrade in maintenance mode.
+"""Preserve granted tickets across a stop of the whole cluster in which services keep running, as for an upgrade in
+maintenance mode.
 
-Tickets are part of the status, which no disk keeps. A service that has kept running would find its ticket lost, and be stopped or have its
-node fenced. So the last node to leave notes the grants in a transient attribute of its own. That attribute is stored and reported like the
-services that a node holds (`holdings`), and ends with the node's boot. The DC then puts the grants back (`core/controller/tickets`).
+Tickets are part of the status, which is not stored on disk. A service that has kept running would find its ticket lost,
+and be stopped or have its node fenced. So the last node to leave records the grants in one of its transient attributes.
+That attribute is stored and reported like the services that still run on a departed node (`holdings`), and is dropped
+when the node reboots. The DC then restores the grants (`core/controller/tickets`).
 
-Only the last node notes them, because any other one could miss a revocation.
+Only the last node records them, because any other could miss a revocation.
 """
 
 from __future__ import annotations
@@ -19,29 +21,31 @@ from . import status
 from .document import Cib, CibError, parse_fragment
 from .holdings import holders, keep_only, mark_holding
 
-ATTRIBUTE = "#held-tickets"  # its value is a `tickets` element
+ATTRIBUTE = "#held-tickets"  # Its value is a `tickets` element.
 
 
 def hold_tickets(cib: Cib, node: str, boot_id: str) -> None:
-    """Note the granted tickets in the state of the last node that leaves, if services keep running anywhere."""
+    """Record the granted tickets in the state of the last node that leaves, if services keep running anywhere."""
     granted = [state for state in cib.status.iterfind("tickets/ticket_state") if is_true(state.get("granted"))]
     holding = holders(cib)
     if not granted or not holding:
         return
     if node not in holding:
         keep_only(cib, node, ())
-        mark_holding(cib, node, boot_id)  # only then is its state read back from the disk
+        mark_holding(cib, node, boot_id)  # Only then is its state read back from the disk.
     tickets = etree.Element("tickets")
     tickets.extend(copy.deepcopy(state) for state in granted)
     status.set_attribute(cib, node, ATTRIBUTE, etree.tostring(tickets, encoding="unicode"))
 
 
 def unexpired_tickets(text: str, wall: int) -> bytes | None:
-    """Return a `tickets` element with the noted grants that have not expired by booth's `expires`, or None if there are none."""
+    """Return a `tickets` element with the recorded grants that have not expired by booth's `expires`, or None if there
+    are none.
+    """
     try:
         noted = parse_fragment(text.encode())
     except CibError:
-        return None  # somebody has overwritten the attribute
+        return None  # The attribute has been overwritten.
     tickets = etree.Element("tickets")
     for state in noted.iterchildren("ticket_state"):
         expires = state.get("expires", "")

@@ -1,7 +1,11 @@
-"""What a node's history says of what may run there: active, under way, or unknown.
+"""Determine from a node's operation history which resources may be running there: active, pending or unknown.
 
-Decided here: whether a resource is certainly not active, by the newest entry of its history alone, and whether there has been
-any reason to think that it is. Not decided here: what follows from that (`core/replication/apply`, `core/scheduler`).
+This module decides whether a resource is certainly inactive, from the newest record of its history alone, and whether
+there has ever been a reason to think that it is active. `core/replication/apply` and `core/scheduler` draw the
+consequences.
+
+A *holder* is a node that has left the cluster while resources may still run on it. A resource is *sought* on a node if
+it may run there, nothing else is known, and it must be probed (see `status_marks`).
 """
 
 from __future__ import annotations
@@ -15,24 +19,32 @@ from .document import Cib, Element
 from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, has_failed, set_attribute
 from .status_marks import is_sought, seek
 
-HOLDING = "holding"  # attribute of a node_state: a boot id
+HOLDING = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
-AWAITED = "return-awaited"  # attribute of the same node_state, for the scheduler only: the node may be on its way back
-ARRIVING = "arriving-from"  # attribute of an `lrm_resource`: the node from which it moves here alive (`migrations`)
-FIRST = "first-probe"  # attribute of the record of a probe that has not ended: before, nothing was known of the resource there
-NEVER_BEGUN = "never-begun"  # attribute of the record of a stop: there was no reason to think that anything ran
+# An attribute of the same node_state, for the scheduler only: the node may be about to rejoin.
+AWAITED = "return-awaited"
+# An attribute of an `lrm_resource`: the source node of a live migration to this node (`migrations`).
+ARRIVING = "arriving-from"
+# An attribute of a pending probe's record: nothing was known about the resource on that node before.
+FIRST = "first-probe"
+# An attribute of a stop's record: there was no reason to think that the resource was running.
+NEVER_BEGUN = "never-begun"
 ACTIVE_CODES = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
 _NOT_ABLE = frozenset(
     {2, 3, 4, 5, 6}
-)  # by which an agent refuses to begin anything: arguments, rights, what is missing
-_CONNECTION = ("ocf", "pacemaker", "remote")  # to a remote node
+    # The exit codes with which an agent refuses to do anything: bad arguments, missing privileges, or something not
+    # installed.
+)
+_CONNECTION = ("ocf", "pacemaker", "remote")  # The agent of a connection to a remote node.
 _BEGINS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
 
 
 def held(cib: Cib, node: str) -> tuple[str, ...]:
-    """Resources that may be active on the node, in the order of the document; fence devices hold nothing. Of a node that has left nobody
-    can ask what is looked for."""
+    """Return the resources that may be active on the node, in document order. Fence devices do not count.
+
+    If the node has left, its sought resources count too, because they cannot be probed.
+    """
     state = find_node_state(cib, node)
     found = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
     has_left = state is not None and HOLDING in state.attrib
@@ -45,7 +57,7 @@ def held(cib: Cib, node: str) -> tuple[str, ...]:
 
 
 def host_of(cib: Cib, remote: str) -> str:
-    """The member that has the connection to a remote or guest node; "" for one that is not connected."""
+    """Return the member that runs the connection to a remote or guest node, or "" if it is not connected."""
     names = (
         state.get("uname", "") for state in cib.status.iterchildren("node_state") if state.get("remote_node") != "true"
     )
@@ -55,8 +67,11 @@ def host_of(cib: Cib, remote: str) -> str:
 
 
 def mark_holding(cib: Cib, node: str, boot: str | None) -> None:
-    """Mark that the node has left the cluster in this boot of it, and that what its history has may still run. None removes the mark. It is
-    for readers of the status section, and for the disk."""
+    """Mark that the node left the cluster during this boot, and that the resources in its history may still run. None
+    removes the mark.
+
+    The mark is for readers of the status section, and for the copy on disk.
+    """
     state = find_node_state(cib, node)
     if state is None:
         return
@@ -73,20 +88,20 @@ def mark_awaited(cib: Cib, node: str) -> None:
 
 
 def holders(cib: Cib) -> dict[str, str]:
-    """Nodes that have left while something ran there -> the boot in which they did, "" if that is not known."""
+    """Map each node that left with resources running to the boot ID at that time, or to "" if that is unknown."""
     marked = {state.get("uname", ""): state.get(HOLDING) for state in cib.status.iterchildren("node_state")}
     return {node: "" if boot == UNKNOWN_BOOT else boot for node, boot in marked.items() if boot is not None}
 
 
 def forget_all_but_holders(cib: Cib) -> None:
-    """The status is volatile, but for what nobody can find out again."""
+    """Clear the status section, which is volatile, except for the states of holders, which cannot be discovered again."""
     for child in list(cib.status):
         if child.get(HOLDING) is None:
             cib.status.remove(child)
 
 
 def keep_only(cib: Cib, node: str, resources: Collection[str]) -> None:
-    """Forget what else was known to run on the node."""
+    """Remove the node's history of all resources except these."""
     state = find_node_state(cib, node)
     for each in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         parent = each.getparent()
@@ -95,9 +110,12 @@ def keep_only(cib: Cib, node: str, resources: Collection[str]) -> None:
 
 
 def forget_what_is_probed(cib: Cib, node: str, but: Collection[str] = ()) -> None:
-    """The node's new manager does not know what runs, and has not been asked to leave: what is configured is looked for, also if it is
-    deleted before it was found. What is not configured any more is remembered, to be stopped. What else was said of the node holds. `but`:
-    resources whose history holds, too."""
+    """Reset the history of a node whose new manager does not know what is running, and has not been asked to leave.
+
+    A configured resource is marked as sought, so that it is probed even if it is deleted before it was found. A
+    resource that is no longer configured is remembered, so that it can be stopped. Everything else about the node stays
+    valid, as does the history of the resources in `keep`.
+    """
     state = find_node_state(cib, node)
     for each in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         id, parent = each.get("id", ""), each.getparent()
@@ -110,18 +128,18 @@ def forget_what_is_probed(cib: Cib, node: str, but: Collection[str] = ()) -> Non
             each.get("class"),
             each.get("provider"),
             each.get("type"),
-        ) == _CONNECTION  # the new manager has made it anew
+        ) == _CONNECTION  # The new manager has re-established the connection.
         if not is_connection and _is_probed(cib, id):
             seek(each)
             continue
         for record in each.findall("lrm_rsc_op"):
             if record.get("interval", "0") != "0" or is_connection and "_last_failure_" in record.get("id", ""):
-                each.remove(record)  # nobody watches it
+                each.remove(record)  # This operation is no longer running.
     set_attribute(cib, node, "shutdown", None)
 
 
 def _is_probed(cib: Cib, id: str) -> bool:
-    """Whether the configuration has this very instance, as far as it can be told from the names."""
+    """Return whether the configuration contains this exact instance, as far as the names show."""
     base, _, number = id.rpartition(":")
     exact, plain = _primitive(cib, id), _primitive(cib, base) if number.isdecimal() else None
     if exact is not None:
@@ -144,7 +162,7 @@ def _is_unique(clone: Element) -> bool:
 
 
 def may_run(resource: Element) -> bool:
-    """Whether it is not certainly stopped there. `resource`: its history, an `lrm_resource`."""
+    """Return whether a resource is not certainly stopped on a node. `resource` is its history there, an `lrm_resource`."""
     if ARRIVING in resource.attrib or any(
         number_in(record, "op-status") == PENDING for record in resource.iterchildren("lrm_rsc_op")
     ):
@@ -161,13 +179,15 @@ def may_run(resource: Element) -> bool:
 
 
 def found_running(record: Element) -> bool:
-    """A probe that saw it active. That was not expected, but is no failure."""
+    """Return whether the record is a probe that found the resource active. That is unexpected, but not a failure."""
     is_probe = record.get("operation") == "monitor" and record.get("interval", "0") == "0"
     return is_probe and number_in(record, "rc-code") in (0, 8) and number_in(record, "op-status") == COMPLETE
 
 
 def forget(resource: Element) -> None:
-    """Forget all that is known of it there, but that it may run. `resource`: its history, an `lrm_resource`."""
+    """Forget everything about a resource on a node, except that it may be running. `resource` is its history, an
+    `lrm_resource`.
+    """
     parent = resource.getparent()
     if is_sought(resource) or may_run(resource) and not _counts_as_stopped(resource):
         seek(resource)
@@ -176,7 +196,9 @@ def forget(resource: Element) -> None:
 
 
 def _counts_as_stopped(resource: Element) -> bool:
-    """Whether the scheduler takes the resource for stopped: the agent could not even look, or not stop what was never begun."""
+    """Return whether the scheduler treats the resource as stopped: the agent could not even probe it, or failed to stop
+    what never started.
+    """
     newest = newest_record(resource)
     if newest is None:
         return False
@@ -186,8 +208,11 @@ def _counts_as_stopped(resource: Element) -> bool:
 
 
 def is_doubtful_stop(cib: Cib, node: str, resource: str, operation: str) -> bool:
-    """Whether this operation stops what was never heard of as active there: no start was tried, no probe found it. Asked before
-    the operation is recorded. Where nothing is known at all something may run."""
+    """Return whether this operation stops a resource that was never known to be active there: no start was tried, and
+    no probe found it.
+
+    Call this before the operation is recorded. If nothing is known at all, the resource may be running.
+    """
     if operation != "stop":
         return False
     found = _history(cib, node, resource)
@@ -197,7 +222,9 @@ def is_doubtful_stop(cib: Cib, node: str, resource: str, operation: str) -> bool
 
 
 def mark_doubtful(cib: Cib, node: str, resource: str) -> None:
-    """Mark a stop as one of what was never begun. That is kept with the stop, which takes the place of what it was seen by."""
+    """Mark a stop as that of a resource that never started. The mark is kept on the stop, because the stop's record
+    replaces the evidence.
+    """
     found = _history(cib, node, resource)
     for record in found.iterchildren("lrm_rsc_op") if found is not None else ():
         if record.get("operation") == "stop":
@@ -205,7 +232,9 @@ def mark_doubtful(cib: Cib, node: str, resource: str) -> None:
 
 
 def is_first_probe(cib: Cib, request: ActionRequest) -> bool:
-    """Whether this looks for what nobody knows anything of there. Asked before the operation is recorded."""
+    """Return whether this is a probe for a resource that has no history on the node. Call this before the operation is
+    recorded.
+    """
     is_probe = request.operation == "monitor" and not request.interval_ms
     return is_probe and _history(cib, request.node, request.resource) is None
 
@@ -217,7 +246,9 @@ def mark_first_probe(cib: Cib, request: ActionRequest) -> None:
 
 
 def forget_first_probes(cib: Cib, node: str) -> None:
-    """The node has left before it answered. That it was asked is no reason to think that anything runs there."""
+    """Drop the first probes of a node that left before answering them. A mere probe is no reason to think that anything
+    runs there.
+    """
     state = find_node_state(cib, node)
     for each in (
         state.findall(f"lrm/lrm_resources/lrm_resource[lrm_rsc_op]/lrm_rsc_op[@{FIRST}]/..")
@@ -229,7 +260,7 @@ def forget_first_probes(cib: Cib, node: str) -> None:
 
 
 def newest_record(resource: Element) -> Element | None:
-    """The newest record of an operation on a resource. `resource`: its history, an `lrm_resource`."""
+    """Return the newest operation record of a resource. `resource` is its history, an `lrm_resource`."""
     records = resource.iterchildren("lrm_rsc_op")
     return max(
         records,
@@ -258,7 +289,7 @@ def _tells_of_life(record: Element) -> bool:
 
 
 def number_in(record: Element, name: str) -> int:
-    """An attribute of a record; 0 for what is no number."""
+    """Return a numeric attribute of a record, or 0 if it is not a number."""
     try:
         return int(record.get(name, "0"))
     except ValueError:

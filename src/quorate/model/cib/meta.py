@@ -1,4 +1,4 @@
-"""Looks up the meta attributes of a primitive, for those parts that do not run the scheduler."""
+"""Look up the meta attributes of a primitive, for code that does not run the scheduler."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ _PARENTS = ("group", "clone", "master", "bundle")
 
 
 def find_meta(cib: Cib, resource: str, name: str) -> str | None:
-    """Return the value from the primitive, its template, its parents or the defaults, in this order. Sets with a rule are left out."""
+    """Return the value from the primitive, its template, its parents or the defaults, in this order. Sets with a rule
+    are ignored.
+    """
     values = (pair_value(ordered_sets(holder, "meta_attributes"), name) for holder in _find_holders(cib, resource))
     return next((value for value in values if value is not None), None)
 
@@ -26,7 +28,7 @@ def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
 def _find_holders(cib: Cib, resource: str) -> list[Element]:
     primitive = cib.configured(resource)
     if primitive is None:
-        primitive = cib.configured(resource.rpartition(":")[0])  # an instance of a clone
+        primitive = cib.configured(resource.rpartition(":")[0])  # The ID may be that of a clone instance.
     if primitive is None:
         return []
     holders = (

@@ -1,8 +1,11 @@
-"""A service that moves alive stands in two histories: one node has let it go (`migrate_to`) before the other says a word of it.
+"""Track live migrations in the status section.
 
-Decided here: where it may be in between, and when the records of a migration are over. Entries of the log come one after another, so no
-clock is asked: until the target has had a result of its own, its history of the resource says from where it is arriving (`ARRIVING`).
-Not decided here: what the scheduler makes of the records that there are (`core/scheduler/facts/history_migration`).
+A migration appears in the histories of two nodes, and the source records `migrate_to` before the target reports
+anything. This module decides where the resource may be in between, and when the records of a migration can be dropped.
+Log entries are ordered, so no clock is needed: until the target has a result of its own, its history of the resource
+names the source (`ARRIVING`).
+
+`core/scheduler/facts/history_migration` interprets the records.
 """
 
 from __future__ import annotations
@@ -16,12 +19,15 @@ from .holdings import ARRIVING, may_run
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
 from .status_marks import seek
 
-_WORDS = frozenset({"start", "stop", "monitor", "migrate_from"})  # by which a node says whether it has the resource
+# The operations whose result shows whether a node has the resource.
+_WORDS = frozenset({"start", "stop", "monitor", "migrate_from"})
 
 
 def note_departure(cib: Cib, resource: str, operation: str, ends: Mapping[str, str | None]) -> None:
-    """Note at the target of a `migrate_to` that the resource may be on its way: what the target's history has said of it is out of date.
-    `ends`: migrate_source and migrate_target."""
+    """On a `migrate_to`, mark in the target's history that the resource may be arriving, which outdates that history.
+
+    `endpoints` holds migrate_source and migrate_target.
+    """
     source, target = ends.get("migrate_source"), ends.get("migrate_target")
     if operation == "migrate_to" and source and target:
         there = find_history(cib, target, resource)
@@ -30,9 +36,9 @@ def note_departure(cib: Cib, resource: str, operation: str, ends: Mapping[str, s
 
 
 def note_result(cib: Cib, result: ActionResult) -> None:
-    """Bring the marks of a migration up to date, after a result was recorded."""
+    """Update the marks of a migration after a result was recorded."""
     resource, operation = result.resource, result.operation
-    if result.rc == RC_REFUSED:  # never begun
+    if result.rc == RC_REFUSED:  # The operation was never executed.
         there = find_history(cib, result.migrate_target or "", resource) if operation == "migrate_to" else None
         if there is not None and there.get(ARRIVING) == result.node:
             del there.attrib[ARRIVING]
@@ -53,21 +59,24 @@ def note_result(cib: Cib, result: ActionResult) -> None:
 
 
 def is_outdated(cib: Cib, result: ActionResult) -> bool:
-    """Whether a probe that nobody waits for any more began before the resource was let go to this node."""
+    """Return whether a result is that of an abandoned probe, which began before the resource was migrated to this node."""
     here = find_history(cib, result.node, result.resource)
     return here is not None and ARRIVING in here.attrib and result.operation == "monitor" and not result.interval_ms
 
 
 def _end(cib: Cib, resource: str, source: str, target: str) -> None:
-    """Forget the migration once it is over at both ends: the source has stopped the resource since, the target has spoken. If the
-    target's history is forgotten later, nothing must say any more that it was on its way there."""
+    """Forget a migration once it is over at both ends: the source has stopped the resource, and the target has
+    reported.
+
+    If the target's history is cleared later, no record may still suggest that the resource is on its way there.
+    """
     left, came = find_history(cib, source, resource), find_history(cib, target, resource)
     departure, arrival = _record(left, "migrate_to", target), _record(came, "migrate_from", source)
     is_there = came is not None and may_run(came)
     if left is not None and may_run(left) or came is not None and came.get(ARRIVING) == source:
         return
     if is_there and arrival is not None and (arrival.get("rc-code"), arrival.get("op-status")) != ("0", str(COMPLETE)):
-        return  # a failed one is judged by both records
+        return  # A failed migration is evaluated from both records.
     if left is not None and departure is not None:
         left.remove(departure)
     if came is not None and arrival is not None and not is_there:
@@ -75,21 +84,23 @@ def _end(cib: Cib, resource: str, source: str, target: str) -> None:
 
 
 def _record(history: Element | None, operation: str, other: str) -> Element | None:
-    """One end of a migration, as its node's history of the resource has it."""
+    """Return the record of one end of a migration from that node's history. `other` is the node at the other end."""
     end = "migrate_target" if operation == "migrate_to" else "migrate_source"
     found = history.iterchildren("lrm_rsc_op") if history is not None else ()
     return next((record for record in found if record.get("operation") == operation and record.get(end) == other), None)
 
 
 def take_for_arrived(cib: Cib, node: str) -> None:
-    """The node has left and cannot be asked: what was on its way there counts as arrived, by the node's own history."""
+    """Record in a node's history that all resources migrating to it have arrived, because it has left and cannot be
+    asked.
+    """
     state = find_node_state(cib, node)
     for here in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]") if state is not None else ():
         resource, source = here.get("id", ""), here.get(ARRIVING, "")
         departure = _record(find_history(cib, source, resource), "migrate_to", node)
         del here.attrib[ARRIVING]
         if departure is None or any(record.get("op-status") == str(PENDING) for record in here):
-            continue  # the node's own record says enough
+            continue  # The node's own record is sufficient.
         for former in here.findall("lrm_rsc_op[@operation='migrate_from']"):
             here.remove(former)
         newest = max((int(record.get("call-id", "0")) for record in here), default=0)
@@ -109,8 +120,10 @@ def take_for_arrived(cib: Cib, node: str) -> None:
 
 
 def doubt_arrivals(cib: Cib) -> None:
-    """Look for a resource where it was going, if only a forgotten history says that it is on its way. Call it after histories were
-    forgotten."""
+    """Mark a resource for probing on its migration target if the source's record of the migration is gone.
+
+    Call this after histories were cleared.
+    """
     for state in cib.status.iterchildren("node_state"):
         for here in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]"):
             resource = here.get("id", "")

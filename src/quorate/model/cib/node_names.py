@@ -1,8 +1,9 @@
-"""Where a configuration names a node, and what a new name changes there.
+"""Find the references to a node in a configuration, and rename a node.
 
-Decided here: which places mean a node by its name (its own element and state, locations, rules on #uname, fencing levels, lists and
-maps of fence devices), and that a fence device goes on knowing the machine as before: a power switch's outlet is not renamed with
-the node. A parameter of any other kind that holds the name as a word is told and left alone.
+A node's name is referenced by its own element and state, location constraints, rules on #uname, fencing levels, and the
+host lists and maps of fence devices. After a rename, a fence device still addresses the machine by its old name,
+because a PDU outlet is not renamed with the node. Any other parameter that contains the name as a word is reported and
+left unchanged.
 """
 
 from __future__ import annotations
@@ -28,20 +29,22 @@ _ATTRIBUTES = {
 _LIST, _MAP = "pcmk_host_list", "pcmk_host_map"
 _MAPS = (_MAP, "pcmk_delay_base", "pcmk_delay_max")
 _ELECTORATE = "quorate-electorate"
-_OWN = ("node", "node_state", "lrm_rsc_op")  # go with the node
+_OWN = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
 
 
 class Mention(msgspec.Struct, frozen=True, kw_only=True):
-    """A place in the configuration that names a node. `id`: of the constraint, level or resource. `is_meant`: it is known to mean the node;
-    else only the word is there."""
+    """A reference to a node in the configuration."""
 
-    id: str
-    what: Said
+    id: str  # The ID of the constraint, fencing level or resource.
+    what: Said  # A description of the reference.
+    # It certainly refers to the node. Otherwise a value merely contains the name as a word.
     is_meant: bool = True
 
 
 def mentions(cib: Cib, name: str) -> tuple[Mention, ...]:
-    """What would go on naming a node that is gone, or had another name; each once, in the order of the document."""
+    """Return the references that would be left if a node were removed or renamed, without duplicates and in document
+    order.
+    """
     return tuple(dict.fromkeys(_mentions(cib, name)))
 
 
@@ -63,7 +66,7 @@ def _mentions(cib: Cib, name: str) -> Iterator[Mention]:
 
 
 def rename_node(cib: Cib, former: str, name: str) -> None:
-    """Give a node another name, everywhere at once. The same on every member, for the same document."""
+    """Rename a node everywhere at once. The result is the same on every member for the same document."""
     for element in list(cib.root.iter(etree.Element)):
         if _names_in_attribute(element, former):
             element.set(_attribute(element), name)
@@ -86,7 +89,7 @@ def _names_in_attribute(element: Element, name: str) -> bool:
 
 
 def _owner(element: Element) -> str:
-    """The constraint, level or resource in which it stands."""
+    """Return the ID of the constraint, fencing level or resource that contains the element."""
     at: Element | None = element
     while at is not None and at.tag not in (
         "rsc_location",
@@ -114,7 +117,9 @@ def _rename_pair(cib: Cib, pair: Element, former: str, name: str) -> None:
 
 
 def _keep_alias(cib: Cib, listed: Element, former: str, name: str) -> None:
-    """The device knows the machine by its former name, unless its map says by which one."""
+    """Map the node's new name to its old one for a fence device, unless the device's host map already has an entry for
+    it.
+    """
     holder = listed.getparent()
     assert holder is not None
     known = _map_of(cib, holder.getparent())
@@ -126,7 +131,7 @@ def _keep_alias(cib: Cib, listed: Element, former: str, name: str) -> None:
 
 
 def _map_of(cib: Cib, resource: Element | None) -> Element | None:
-    """The resource's own, else its template's."""
+    """Return the host map pair of a resource, or else that of its template."""
     while resource is not None:
         for pair in resource.iterfind("instance_attributes/nvpair"):
             if pair.get("name") == _MAP:
@@ -136,9 +141,9 @@ def _map_of(cib: Cib, resource: Element | None) -> Element | None:
     return None
 
 
-# How nodes stand in the parameters of fence devices: a list "n1 n2,n3", a map "n1:7;n2:vm\ two".
-# A map's entries end at blanks and semicolons. A backslash before one of them keeps it in the value, and is itself no part of the value,
-# as in Pacemaker. A comma belongs to the value: plugs 2 and 3 are "n2:2,3".
+# The syntax of nodes in the parameters of fence devices: a list "n1 n2,n3", or a map "n1:7;n2:vm\ two". Map entries end
+# at spaces and semicolons. As in Pacemaker, a backslash before one of those keeps it in the value, and is not itself
+# part of the value. A comma belongs to the value: plugs 2 and 3 are "n2:2,3".
 
 LIST_WORD = lazy_pattern(r"[^\s,;]+")
 MAP_WORD = lazy_pattern(r"(?s:\\.|[^\s;\\])+")
@@ -149,7 +154,7 @@ def read_list(text: str) -> list[str]:
 
 
 def read_map(text: str) -> dict[str, str]:
-    """The port of each node in a host map. Entries that are none are passed over."""
+    """Return the port of each node in a host map. Malformed entries are skipped."""
     hosts = {}
     for found in MAP_WORD.finditer(text):
         node, *value = re.split("[:=]", found[0], maxsplit=1)
@@ -159,11 +164,11 @@ def read_map(text: str) -> dict[str, str]:
 
 
 def names(text: str, *, is_map: bool) -> list[str]:
-    """The nodes of a list or a map."""
+    """Return the node names in a host list or map."""
     return [re.split("[:=]", found[0])[0] for found in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
 
 
 def _rename(text: str, former: str, name: str, *, is_map: bool) -> str:
-    """A host list or map with a node's new name; all else stays as it was written."""
+    """Return a host list or map with a node's new name. Everything else stays as it was written."""
     own = re.compile(rf"\A{re.escape(former)}(?=[:=]|\Z)")
     return (MAP_WORD if is_map else LIST_WORD).sub(lambda found: own.sub(lambda _: name, found[0]), text)

@@ -1,7 +1,8 @@
-"""Name-value pairs of a CIB: reading them plainly, and the operation that sets one.
+"""Read the name-value pairs (nvpairs) of a CIB without evaluating rules, and build the operation that sets one.
 
-The ids are those that crm_attribute and crm_resource generate: the set's, a dash, the name. What is written is read here, and a set with
-a rule passed over, never when writing. The cluster's options, with their rules and typed, are in `options`.
+New IDs are those that crm_attribute and crm_resource generate: the set's ID, a dash, and the name. Reading returns the
+literal values and skips sets that have a rule; writing never skips them. `options` reads the cluster options with their
+rules and types.
 """
 
 from __future__ import annotations
@@ -22,13 +23,12 @@ BOOTSTRAP = "cib-bootstrap-options"
 
 
 class PairPlace(msgspec.Struct, frozen=True, kw_only=True):
-    """Where sets of pairs stand: the section for operations, the resource in it as (tag, id) if they belong to one, the set's tag and the
-    id that a new set gets."""
+    """The location of a group of nvpair sets."""
 
-    section: str
-    resource: tuple[str, str] | None = None
+    section: str  # The CIB section that operations address.
+    resource: tuple[str, str] | None = None  # The (tag, ID) of the resource, if the sets belong to one.
     set_tag: str
-    set_id: str
+    set_id: str  # The ID for a new set.
 
 
 def cluster_options_place() -> PairPlace:
@@ -36,13 +36,15 @@ def cluster_options_place() -> PairPlace:
 
 
 def defaults_place(section: str) -> PairPlace:
-    """Where the defaults of resources or operations stand. `section`: rsc_defaults or op_defaults."""
+    """Return the location of the resource or operation defaults. `section` is rsc_defaults or op_defaults."""
     return PairPlace(section=section, set_tag="meta_attributes", set_id=f"{section}-options")
 
 
 def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
-    """Where the pairs of a resource stand. `set_tag`: meta_attributes, instance_attributes or utilization. CibError when there is no such
-    resource."""
+    """Return the location of a resource's pairs. Raises CibError if there is no such resource.
+
+    `set_tag` is meta_attributes, instance_attributes or utilization.
+    """
     element = cib.find_id(resource)
     if element is None or element.tag not in ("primitive", "template", "group", "clone", "master", "bundle"):
         raise CibError(
@@ -60,7 +62,9 @@ def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
 
 
 def ordered_sets(holder: Element, set_tag: str, first: str | None = None) -> list[Element]:
-    """Sets without rules, in the order in which they decide: `first`, then by falling score, then as they stand."""
+    """Return the sets without rules in order of precedence: the one with the ID `first`, then by descending score, then
+    in document order.
+    """
     sets = [each for each in holder.iterchildren(set_tag) if each.find("rule") is None]
     return sorted(sets, key=lambda each: (each.get("id") != first, -score(each.get("score") or "0")))
 
@@ -74,7 +78,9 @@ def pair_value(sets: list[Element], name: str) -> str | None:
 
 
 def own_set_value(cib: Cib, set_id: str, name: str) -> str:
-    """A value that the cluster keeps in a property set of its own, whatever other sets say; "" if there is none."""
+    """Return a value from a property set that the cluster maintains itself, ignoring all other sets. Return "" if there
+    is none.
+    """
     options = cib.section("crm_config")
     for each in options.iterchildren("cluster_property_set") if options is not None else ():
         if each.get("id") == set_id:
@@ -83,7 +89,9 @@ def own_set_value(cib: Cib, set_id: str, name: str) -> str:
 
 
 def written_parameters(primitive: Element, template: Element | None = None) -> dict[str, str]:
-    """What is written, without rules; the resource's own value counts before its template's."""
+    """Return a resource's literal parameters, ignoring sets with rules. The resource's own value overrides its
+    template's.
+    """
     found: dict[str, str] = {}
     for holder in (primitive, template):
         sets = ordered_sets(holder, "instance_attributes") if holder is not None else []
@@ -95,13 +103,15 @@ def written_parameters(primitive: Element, template: Element | None = None) -> d
 def find_pairs(
     cib: Cib, place: PairPlace, name: str | None, *, set_id: str | None = None, pair_id: str | None = None
 ) -> list[Element]:
-    """Every pair at that place with this name (any, if None), or narrowed to a set or to one id."""
+    """Return the pairs at a location that have this name (any name if None), optionally only from one set or with one
+    ID.
+    """
     holder = _holder(cib, place)
     return [] if holder is None else pairs_in(holder, name, place.set_tag, set_id, pair_id)
 
 
 def pairs_in(holder: Element, name: str | None, set_tag: str, set_id: str | None, pair_id: str | None) -> list[Element]:
-    """The same for the sets of one element."""
+    """Return the matching pairs in the sets of one element, as `find_pairs` does for a location."""
     return [
         pair
         for each in holder.iterchildren(set_tag)
@@ -112,7 +122,7 @@ def pairs_in(holder: Element, name: str | None, set_tag: str, set_id: str | None
 
 
 def values(cib: Cib, place: PairPlace) -> dict[str, str]:
-    """All pairs of the place; of those with one name the first counts."""
+    """Return all values at a location. If several pairs have one name, the first counts."""
     return {name: value or "" for name, value in _first_of_each(cib, place).items()}
 
 
@@ -134,9 +144,10 @@ def _holder(cib: Cib, place: PairPlace) -> Element | None:
 def set_pair(
     cib: Cib, place: PairPlace, name: str, value: str, *, set_id: str | None = None, pair_id: str | None = None
 ) -> Operation:
-    """The operation that gives `name` this value: at its present place, else in the set `set_id` or the usual one.
+    """Return the operation that sets `name` to this value: in the existing pair, or else in the set `set_id` or the
+    default set.
 
-    CibError (exit code 109) when several pairs have that name and neither id tells which is meant.
+    Raises CibError (exit code 109) if several pairs have that name and neither ID selects one.
     """
     matches = find_pairs(cib, place, name, set_id=set_id, pair_id=pair_id)
     if len(matches) > 1:
@@ -159,7 +170,7 @@ def set_pair(
 
 
 def sanitize_id(text: str) -> str:
-    """An id that XML accepts: whatever may not stand in one becomes a dot."""
+    """Return a valid XML ID, in which each character that is not allowed is replaced by a dot."""
     safe = re.sub(r"[^\w.-]", ".", text)
     return safe if re.match(r"[^\W\d]", safe) else f"_{safe}"
 

@@ -1,9 +1,11 @@
-"""Operations on the document with cibadmin's meaning; every one is all or nothing.
+"""Operations on a CIB with cibadmin's semantics. Each one is atomic.
 
-What is decided here: which element an operation means, how an update is merged, how the version grows. What may
-stand in a configuration is decided by `schema`. Measured on cibadmin of Pacemaker 2.1; deviations: a missing optional
-section (tags, alerts, ...) is made when something is created in it, a whole replacement without a status section or
-schema keeps the present one, and a malformed XPath is an error for every operation. See docs/reference/cib.md.
+This module decides which element an operation addresses, how an update is merged, and how the version is incremented.
+`schema` decides what a configuration may contain.
+
+The behaviour was measured on cibadmin of Pacemaker 2.1, with these deviations: a missing optional section (tags,
+alerts, ...) is created when something is created in it; a whole replacement without a status section or schema keeps
+the current one; and a malformed XPath is an error for every operation. See docs/reference/cib.md.
 """
 
 from __future__ import annotations
@@ -46,26 +48,25 @@ _find_without_id = element_xpath("descendant-or-self::*[name() = $tag and not(@i
 
 
 class Operation(msgspec.Struct, frozen=True, kw_only=True):
-    """One request. `xpath` wins over `section`. `written`, `origin` and `client` are stamped on the root of a changed
-    configuration (cib-last-written, update-origin, update-client; update-user is `writer`, else `user`). Access control
-    lists apply to `user` and the `groups` that the user belongs to; `at`: wall second as of which they are switched on. `within`: what it
-    may change in place of what the lists say. `accepted`: it was judged when it was made, and is only done again."""
+    """One request to change the CIB."""
 
     kind: str
     section: str | None = None
-    xpath: str | None = None
+    xpath: str | None = None  # Takes precedence over `section`.
     xml: bytes | None = None
     allow_create: bool = False
     force: bool = False
-    user: str | None = None
+    user: str | None = None  # ACLs apply to this user and to `groups`.
+    # `written`, `origin` and `client` are stored on the root if the configuration changes, as cib-last-written,
+    # update-origin and update-client.
     written: str | None = None
     origin: str | None = None
     client: str | None = None
-    groups: tuple[str, ...] = ()
-    at: int = 0
-    writer: str | None = None
-    within: tuple[acl.AclRule, ...] | None = None
-    accepted: bool = False
+    groups: tuple[str, ...] = ()  # The groups that the user belongs to.
+    at: int = 0  # The wall-clock second at which `enable-acl` is evaluated.
+    writer: str | None = None  # Stored as update-user; the default is `user`.
+    within: tuple[acl.AclRule, ...] | None = None  # Permissions that apply instead of the ACLs.
+    accepted: bool = False  # The operation was checked when it was first made, and is only being replayed.
 
 
 class _Refused(Exception):
@@ -76,8 +77,10 @@ class _Refused(Exception):
 def apply(
     cib: Cib, operation: Operation, *, validate: bool = True, with_patch: bool = True, attributes_max: int | None = None
 ) -> CibResult:
-    """Run one operation. On any failure the document is as it was. `with_patch`: tell what changed as a patch set. `attributes_max`: as
-    for `Edit`."""
+    """Run one operation. On any failure the document is unchanged.
+
+    With `with_patch`, the result includes a patch set of the changes. `attributes_max` is as for `Edit`.
+    """
     source = cib.version
     edit = Edit(cib, attributes_max=attributes_max)
     is_judged = not operation.accepted and (
@@ -98,7 +101,7 @@ def apply(
     except CibError as error:
         edit.undo()
         return failure(error.report.exit_code, error.report.said, error.report)
-    except ValueError as error:  # lxml: characters that XML cannot hold
+    except ValueError as error:  # lxml raises this for characters that XML cannot hold.
         edit.undo()
         return failure(ExitCode.DATAERR, say("configuration.not-possible", kind=operation.kind, problem=said_by(error)))
     except BaseException:
@@ -132,7 +135,7 @@ def _check_age(source: CibVersion, now: CibVersion) -> None:
 
 
 def _count_up(edit: Edit, source: CibVersion, operation: Operation) -> bool:
-    """Let the version grow; tells whether the change must be durable."""
+    """Increment the version, and return whether the change must be written to disk."""
     root = edit.cib.root
     now = edit.cib.version
     if edit.configuration_changed or edit.schema_changed:
@@ -184,7 +187,9 @@ def _start(edit: Edit, operation: Operation) -> Element | None:
 
 
 def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
-    """Matching elements in document order; an attribute or text stands for its element. CibError if malformed."""
+    """Return the matching elements in document order. An attribute or text stands for its element. Raises CibError for
+    a malformed XPath.
+    """
     if (known := paths.quick(cib.root, xpath)) is not None:
         return known
     try:
@@ -209,7 +214,7 @@ def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
 
 
 def _matches(edit: Edit, operation: Operation) -> list[Element]:
-    """What may be deleted, and, but for comments, changed."""
+    """Return the elements that the operation's XPath selects. Comments are included only for a deletion."""
     assert operation.xpath is not None
     found = xpath_elements(edit.cib, operation.xpath)
     return found if operation.kind.startswith("delete") else [each for each in found if not is_comment(each)]
@@ -220,7 +225,9 @@ def _no_match(operation: Operation) -> _Refused:
 
 
 def _find(cib: Cib, start: Element, wanted: Element) -> Element | None:
-    """The first element at or below `start` with the tag and id of `wanted` (no id matches no id)."""
+    """Return the first element at or below `start` with the tag and ID of `pattern`. A pattern without an ID matches
+    only elements without one.
+    """
     tag, id = str(wanted.tag), wanted.get("id")
     if start.tag == tag and start.get("id") == id:
         return start
@@ -234,12 +241,13 @@ def _find(cib: Cib, start: Element, wanted: Element) -> Element | None:
         if child.get("id") == id:
             return child
     if start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCES:
-        return None  # all there is is in the index
+        return None  # The index covers all IDs of this section.
     found = _find_by_id(start, tag=tag, id=id)
     return found[0] if found else None
 
 
-_REFERENCES = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})  # whose id is not theirs
+# Elements whose `id` refers to another element.
+_REFERENCES = frozenset({"obj_ref", "resource_ref", "role", "role_ref"})
 
 
 def _is_below(element: Element, top: Element) -> bool:
@@ -252,7 +260,7 @@ def _is_below(element: Element, top: Element) -> bool:
 
 
 class _Children:
-    """An element's children by tag and id: a document with many of them is merged in one pass."""
+    """An index of an element's children by tag and ID, so that many children can be merged in one pass."""
 
     __slots__ = ("_first",)
 
@@ -265,7 +273,8 @@ class _Children:
         if is_comment(child):
             self._first.setdefault((etree.Comment, child.text), child)
             return
-        self._first.setdefault((child.tag, None), child)  # stands for any of the tag
+        # A pattern without an ID matches any child with the tag.
+        self._first.setdefault((child.tag, None), child)
         self._first.setdefault((child.tag, child.get("id")), child)
 
     def like(self, wanted: Element) -> Element | None:
@@ -297,7 +306,7 @@ def _create(edit: Edit, operation: Operation) -> None:
 
 
 def _made(edit: Edit, section: str | None) -> Element:
-    """A section of the configuration, made when it is not there."""
+    """Return a section of the configuration, creating it if it is missing."""
     assert section is not None
     found = edit.cib.configuration.find(section)
     if found is None:
@@ -344,8 +353,12 @@ def _modify(edit: Edit, operation: Operation) -> None:
 
 
 def _merge(edit: Edit, target: Element, update: Element, known: dict[Element, _Children]) -> None:
-    """Lay attributes over, merge children of the same tag and id, append the others. `known`: the children of elements that something was
-    merged into: an update may name one of them a thousand times."""
+    """Merge an update into `target`: set its attributes, merge children with the same tag and ID, and append the
+    others.
+
+    `child_indexes` caches the child index of each merged element, because an update may name one element a thousand
+    times.
+    """
     for name, value in attributes_of(update):
         edit.set(target, name, expand_score(target.get(name), name, value))
     if len(update) and target not in known:
@@ -393,7 +406,7 @@ def _exchange(edit: Edit, old: Element, new: Element) -> None:
 
 
 def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
-    """A whole CIB: with a section, only that one is taken from it."""
+    """Replace the whole CIB or, if the operation names a section, only that section of it."""
     if operation.section not in (None, "all", "cib"):
         path = (
             operation.section
@@ -438,7 +451,8 @@ def _delete(edit: Edit, operation: Operation) -> None:
             continue
         while (found := sought.next(wanted)) is not None:
             _take_out(edit, found)
-            if operation.kind != "delete-all" or found is edit.cib.status:  # which is emptied and stays
+            # The status section is emptied, not removed.
+            if operation.kind != "delete-all" or found is edit.cib.status:
                 break
 
 
@@ -453,8 +467,11 @@ def _take_out(edit: Edit, element: Element) -> None:
 
 
 class _Sought:
-    """The elements with a tag and all the attributes given, one after the other, each until it is taken out. A deletion may name thousands:
-    it goes through the document once, and for what is named again it goes on where it was."""
+    """Finds, one at a time, the remaining elements that have a given tag and attributes.
+
+    A deletion may name thousands of elements. The document is traversed once, and a repeated pattern continues where it
+    left off.
+    """
 
     __slots__ = ("_cib", "_is_one", "_left", "_sorted", "_start")
 
@@ -463,7 +480,7 @@ class _Sought:
         self._left: dict[tuple[str, frozenset[tuple[str, str]]], Iterator[Element]] = {}
         self._sorted: dict[
             str, dict[tuple[str, str] | None, list[Element]]
-        ] = {}  # by tag, then by each attribute; None: all
+        ] = {}  # By tag, and then by attribute. The key None lists all elements with the tag.
 
     def next(self, wanted: Element) -> Element | None:
         attributes = attributes_of(wanted)
@@ -473,7 +490,7 @@ class _Sought:
             and "id" not in wanted.attrib
             and _has(self._start, attributes)
         ):
-            return self._start  # and that is refused: what comes of it must be the same in every release
+            return self._start  # Deleting it again is refused. The outcome must be the same in every release.
         key = (str(wanted.tag), frozenset(attributes))
         if key not in self._left:
             self._left[key] = self._having(str(wanted.tag), attributes, wanted.get("id"))
@@ -481,7 +498,7 @@ class _Sought:
 
     @property
     def _is_start_gone(self) -> bool:
-        """Whether a deletion within a section has named the section itself."""
+        """Return whether a deletion within a section has deleted the section itself."""
         return self._start is not self._cib.root and self._start.getparent() is None
 
     def _having(self, tag: str, attributes: list[tuple[str, str]], id: str | None) -> Iterator[Element]:
@@ -494,7 +511,7 @@ class _Sought:
                 yield each
 
     def _fewest(self, tag: str, attributes: list[tuple[str, str]]) -> list[Element]:
-        """The elements of this tag that have the rarest of these attributes."""
+        """Return the elements with this tag that have the rarest of these attributes."""
         if tag not in self._sorted:
             found = self._sorted[tag] = {None: list(self._start.iter(tag))}
             for each in found[None]:
@@ -558,7 +575,7 @@ _ACTIONS: dict[str, Callable[[Edit, Operation], None]] = {
 def query(
     cib: Cib, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = False
 ) -> bytes | None:
-    """The XML asked for, None when there is no such thing. Several matches stand inside <xpath-query>.
+    """Return the requested XML, or None if nothing matches. Several matches are wrapped in <xpath-query>.
 
     Raises CibError for a malformed XPath and ValueError for an unknown section.
     """
@@ -570,7 +587,8 @@ def query(
         return None
     if len(matches) == 1:
         return _dump(matches[0], no_children, pretty)
-    if not pretty:  # a manager's answer: thousands of copies in one document would take three times as long
+    # This is the manager's reply. Copying thousands of matches into one document would take three times as long.
+    if not pretty:
         return b"<xpath-query>" + b"".join(_dump(match, no_children, False) for match in matches) + b"</xpath-query>"
     answer = etree.Element("xpath-query")
     for match in matches:
@@ -579,7 +597,7 @@ def query(
 
 
 def query_paths(cib: Cib, xpath: str) -> list[str]:
-    """The paths of all matches, as `cibadmin --query --node-path` prints them."""
+    """Return the paths of all matches, as `cibadmin --query --node-path` prints them."""
     return [element_path(element) for element in xpath_elements(cib, xpath)]
 
 

@@ -1,4 +1,4 @@
-"""The cluster's options as a document has them."""
+"""Read the cluster options from a CIB, with caching."""
 
 from __future__ import annotations
 
@@ -9,24 +9,31 @@ from .document import Cib
 
 
 def options_at(cib: Cib, now: int, zone: Zone = UTC) -> ClusterOptions:
-    """The cluster's options as of wall second `now`. Where a log entry is applied that is the entry's time: every replica must
-    read the same."""
+    """Return the cluster options at the wall-clock second `now`.
+
+    When a log entry is applied, pass the entry's time, so that every replica reads the same values.
+    """
     return reading_at(cib, now, zone).options
 
 
 def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
-    """Read once for each state of the configuration, a daemon asks a dozen times after every change; with rules once a second."""
+    """Return the parsed options. They are cached until the configuration changes, or for one second if they have rules.
+
+    A daemon asks a dozen times after every change.
+    """
     known, zone = (
         cib.options,
         zone_of(now) if isinstance(now, LocalTime) else zone,
-    )  # as numbers the times of two zones are equal
+    )  # The zone is part of the key, because times of different zones compare equal as numbers.
     if known is None or known[0] != cib.configuration_changes or (known[2].has_rules and known[1] != (now, zone)):
         known = cib.options = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
     return known[2]
 
 
 def option_name(cib: Cib | None, name: str) -> str:
-    """The name of a cluster option that is set and counts, for a command that changes it; `name` where none is."""
+    """Return the name or alias under which a cluster option is set and in effect, or `name` if it is unset. For
+    commands that change it.
+    """
     section = None if cib is None else cib.section("crm_config")
     found = (
         {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
@@ -35,8 +42,10 @@ def option_name(cib: Cib | None, name: str) -> str:
 
 
 def option_texts(cib: Cib, name: str) -> list[str]:
-    """What stands in the configuration under any of a cluster option's names, in whatever set: for those who keep what is
-    written, not for those who obey it."""
+    """Return the literal values that any set has under any name of a cluster option.
+
+    This is for code that preserves what is written, not for code that obeys the option.
+    """
     section = cib.section("crm_config")
     pairs = section.iterfind("cluster_property_set/nvpair") if section is not None else ()
     return [pair.get("value") or "" for pair in pairs if pair.get("name") in CLUSTER[name].names]

@@ -1,4 +1,4 @@
-"""What became of an operation."""
+"""The result of an operation on the CIB."""
 
 from __future__ import annotations
 
@@ -10,23 +10,19 @@ from quorate.model.words import in_words
 
 
 class CibResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of an operation on the CIB. `rc` is the exit code of Pacemaker's tools (0 is OK); on any other value the document is
-    unchanged.
+    """The result of an operation on the CIB."""
 
-    `patch` is the version 2 patch set of what changed, None where nothing did. `config_changed` also covers the epochs
-    and the schema: it tells what must be on disk before it is acknowledged.
-    """
-
-    rc: int
-    said: Said = ""
-    patch: bytes | None = None
+    rc: int  # The exit code of Pacemaker's tools. Unless it is 0 (OK), the document is unchanged.
+    said: Said = ""  # The localized error message.
+    patch: bytes | None = None  # The version 2 patch set of the changes; None if nothing changed.
+    # The configuration, its epochs or its schema changed, so it must be on disk before it is acknowledged.
     config_changed: bool = False
     changed: bool = False
     reports: tuple[Flaw, ...] = ()
 
     @property
     def message(self) -> str:
-        """`said` in English."""
+        """Return the error message in English."""
         return in_words(self.said)
 
 

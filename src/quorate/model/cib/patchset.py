@@ -1,8 +1,10 @@
-"""Version 2 patch sets: made from two documents, applied to one.
+"""Create a version 2 patch set from two documents, and apply one to a document.
 
-`reconcile` turns a document into another by a small `Edit`; a patch set is the record of that edit. Siblings are matched
-by tag and id; those that cannot be told apart are removed and created together. A patch set can name a comment only by
-its place and only to delete it, so a comment is never moved: it stays where it is, or is deleted and created.
+`reconcile` turns one document into another with a small `Edit`, and the patch set is the record of that edit. Siblings
+are matched by tag and ID; indistinguishable ones are removed and recreated together. A patch set can name a comment
+only by its position, and only to delete it. So a comment is never moved: it stays where it is, or is deleted and
+recreated.
+
 Source: the output of `crm_diff`, and what `cibadmin --patch` does with it.
 """
 
@@ -27,10 +29,13 @@ _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
 
 
 def diff(old: Cib, new: Cib, *, with_digest: bool = False, every_place: bool = False) -> bytes:
-    """The patch set from `old` to `new`. Attributes keep `old`'s order, so the digest holds only where that agrees.
+    """Return the patch set from `old` to `new`. Attributes keep their order from `old`, so the digest is valid only if
+    the orders agree.
 
-    `every_place`: as Pacemaker's crm_diff writes it, for who reads it. Of two elements that changed places it tells both, and
-    without a digest also which attributes changed theirs. Applied, it does the same."""
+    With `all_moves`, the patch set is written as Pacemaker's crm_diff writes it, for human readers. It then lists both
+    of two elements that swapped positions, and, without a digest, also reordered attributes. Applying it has the same
+    effect.
+    """
     work = old.copy()
     edit = Edit(work)
     if every_place:
@@ -46,16 +51,18 @@ def diff(old: Cib, new: Cib, *, with_digest: bool = False, every_place: bool = F
 
 
 class _Left(msgspec.Struct, frozen=True, eq=False):
-    """What is left to do for an element once all that `new` lacks is gone from it."""
+    """The work that remains for an element after everything that `new` lacks has been removed from it."""
 
     old: Element
     new: Element
-    matches: dict[int, Element]  # a place among the new children -> the old child that stays for it
+    matches: dict[int, Element]  # For each position among the new children, the old child that is kept for it.
     inner: list[_Left]
 
 
 def tell_places(edit: Edit, old: Element, new: Element, *, attributes: bool) -> None:
-    """Have the edit of `reconcile` name all children, and attributes if wanted, that stand elsewhere in `new`."""
+    """Make the edit list all children, and optionally attributes, that have another position in `new`. Call this before
+    `reconcile`.
+    """
     if attributes and (names := displaced_attributes(attributes_of(old), attributes_of(new))):
         edit.arrange(old, attributes_of(new), names)
     matches = _matches(list(old), list(new))
@@ -69,15 +76,17 @@ def tell_places(edit: Edit, old: Element, new: Element, *, attributes: bool) -> 
 
 
 def reconcile(edit: Edit, old: Element, new: Element) -> None:
-    """Make `old` equal to `new` (which stays untouched), changing little."""
+    """Make `old` equal to `new` with few changes. `new` is not modified."""
     left = _take_away(edit, old, new)
     if left is not None:
         _complete(edit, left)
 
 
 def _take_away(edit: Edit, old: Element, new: Element) -> _Left | None:
-    """Remove what `new` lacks, all of it first and in the order of the document: so the paths hold for who applies the
-    patch set. None where the two are equal."""
+    """Remove everything that `new` lacks, and return the remaining work, or None if the elements are equal.
+
+    All removals come first and in document order, so that their paths are valid when the patch set is applied.
+    """
     if etree.tostring(old) == etree.tostring(new):
         return None
     before, wanted = list(old), list(new)
@@ -96,7 +105,7 @@ def _take_away(edit: Edit, old: Element, new: Element) -> _Left | None:
 def _complete(edit: Edit, left: _Left) -> None:
     old = left.old
     _take_attributes(edit, old, left.new)
-    here = next(iter(old), None)  # the first child that has not got its place
+    here = next(iter(old), None)  # The first child that is not in its final position yet.
     for place, child in enumerate(left.new):
         match = left.matches.get(place)
         if match is None:
@@ -105,7 +114,7 @@ def _complete(edit: Edit, left: _Left) -> None:
         if is_comment(match):
             while (
                 here is not None and here is not match
-            ):  # only elements stand in between: comments that stay keep their order
+            ):  # Only elements are in between, because the comments that are kept stay in order.
                 following = here.getnext()
                 edit.move(here, None)
                 here = following
@@ -118,7 +127,7 @@ def _complete(edit: Edit, left: _Left) -> None:
 
 
 def _matches(before: list[Element], wanted: list[Element]) -> dict[int, Element]:
-    """The present children that stay, by their places among the wanted ones."""
+    """Return the existing children that are kept, keyed by their positions among the new children."""
     old_keys, new_keys = [(_key(child), child) for child in before], [(_key(child), child) for child in wanted]
     ambiguous = _ambiguous(old_keys) | _ambiguous(new_keys)
     if ambiguous:
@@ -134,7 +143,11 @@ def _matches(before: list[Element], wanted: list[Element]) -> dict[int, Element]
 
 
 def _staying_comments(before: list[Element], wanted: list[Element], staying: dict[int, Element]) -> dict[int, Element]:
-    """A comment stays with the element that it stands before, else at its place, if comments that stay keep their order."""
+    """Return the comments that are kept, keyed by their new positions.
+
+    A comment stays with the element that it precedes, or else at its position, as long as the kept comments stay in
+    order.
+    """
     places: dict[tuple[str, Element | None], deque[int]] = {}
     next_one: Element | None = None
     for place in range(len(wanted) - 1, -1, -1):
@@ -190,7 +203,7 @@ def _equal_groups(
     wanted: list[tuple[tuple[str, str], Element]],
     keys: set[tuple[str, str]],
 ) -> set[tuple[str, str]]:
-    """The groups of indistinguishable siblings that are the same on both sides, and so may stay."""
+    """Return the keys of the groups of indistinguishable siblings that are equal in both documents, and so can be kept."""
     old, new = _texts(before, keys), _texts(wanted, keys)
     return {key for key in keys if old.get(key) == new.get(key)}
 
@@ -206,8 +219,11 @@ def _texts(
 
 
 def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult:
-    """Apply a patch set as it is: afterwards the version is the target's. All or nothing. Not `versioned`: to a document
-    of any version. Without `takes_version` the version changes only as far as the patch set's changes say so."""
+    """Apply a patch set atomically. Afterwards the document has the patch set's target version.
+
+    If `versioned` is false, it applies to a document of any version. If `takes_version` is false, the version changes
+    only as far as the patch set's own changes say.
+    """
     edit = Edit(cib)
     source = cib.version
     problem = patch_edit(edit, patch_xml, versioned=versioned, takes_version=takes_version)
@@ -223,12 +239,15 @@ def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: 
 
 
 def for_any_version(patch_xml: bytes) -> bytes:
-    """A patch set that names no version (`crm_diff --no-version`) is for documents of any. But when an attribute of the root has changed,
-    it repeats all of them, and the versions among them are those of the file that it was made from. They are left out here."""
+    """Remove the versions from the changes of a patch set that names no version (`crm_diff --no-version`).
+
+    Such a patch set is meant for any version. But if an attribute of the root has changed, it repeats all root
+    attributes, including the versions of the file that it was made from.
+    """
     try:
         element = parse_fragment(patch_xml)
     except CibError:
-        return patch_xml  # who applies it says what is wrong
+        return patch_xml  # The code that applies the patch set reports the error.
     if element.tag != "diff" or element.find("version") is not None:
         return patch_xml
     for change in element.iterfind("change[@path='/cib']"):
@@ -240,7 +259,7 @@ def for_any_version(patch_xml: bytes) -> bytes:
 
 
 def patch_edit(edit: Edit, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult | None:
-    """Apply a patch set through `edit`; the failure if there is one (the caller undoes)."""
+    """Apply a patch set through `edit`. Return the failure if there is one; the caller must then undo the edit."""
     try:
         element = parse_fragment(patch_xml)
     except CibError as error:
@@ -266,7 +285,9 @@ def patch_edit(edit: Edit, patch_xml: bytes, *, versioned: bool = True, takes_ve
 
 
 def _check_source(cib: Cib, element: Element) -> CibResult | None:
-    """A part of the version that the patch set does not name may be any: without num_updates the status may have changed."""
+    """Check the patch set's source version. A part that it omits matches anything: without num_updates, the status may
+    have changed.
+    """
     source = element.find("version/source")
     if source is None:
         return None
@@ -317,8 +338,10 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
 
 
 def _place(edit: Edit, placing: list[tuple[Element, Element]]) -> None:
-    """Create and move, given by rising position. All that will move is taken aside first (to the end), because the
-    positions are those of the finished document."""
+    """Apply the creations and moves, which are sorted by position.
+
+    All elements that will move are first parked at the end, because the positions refer to the finished document.
+    """
     rows: dict[Element, _Row] = {}
     placed: set[Element] = set()
     for change, target in placing:
@@ -338,7 +361,7 @@ def _place(edit: Edit, placing: list[tuple[Element, Element]]) -> None:
             row.aside -= 1
             if (
                 target in placed or place < 0
-            ):  # only where an element is named twice: what comes of it must be the same in every release
+            ):  # This happens only if an element is named twice. The outcome must be the same in every release.
                 others = [each for each in parent if each is not target]
                 edit.move(target, others[place] if -len(others) <= place < len(others) else None, always=place < 0)
                 row.note(None, 0)
@@ -361,7 +384,7 @@ def _row(rows: dict[Element, _Row], parent: Element) -> _Row:
 
 
 class _Row:
-    """The children of an element, to which others come at rising places: each is looked for from the last one on."""
+    """The children of an element, for insertions at ascending positions. Each lookup continues from the previous one."""
 
     __slots__ = ("_last", "_parent", "_place", "aside", "count")
 
@@ -370,7 +393,7 @@ class _Row:
         self._last: Element | None = None
         self._place = 0
         self.count = len(parent)
-        self.aside = 0  # how many wait at the end
+        self.aside = 0  # The number of children that are parked at the end.
 
     @property
     def settled(self) -> int:

@@ -1,4 +1,7 @@
-"""XPath in a CIB: searches, changes by what a search has found, and the paths of patch sets."""
+"""XPath support for the CIB: searches with bounded cost, changes based on a search result, and the paths of patch sets.
+
+A *quick* search is one that the manager may evaluate itself, because its time is linear in the size of the document.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +18,20 @@ from quorate.model.patterns import lazy_pattern
 from .document import Element, is_comment
 from .edit import element_path, quoted
 
-# Decided here: which searches a manager does itself (`is_quick`), and how a change names what was found: by ids, so that every node
-# changes the same elements without a search. All other searches run where nobody waits for them: in the process of who asks.
-# A quick search is a path of names with tests for attributes, such as `//node_state[@uname='n1']//nvpair[@name='x']`. Each part that
-# begins with `//` is evaluated for itself, so that the time grows with the document; libxml2 would compare all that it finds with each
-# other.
+# This part defines which searches are quick (`is_quick`). All other searches run in the client's process, where they
+# delay nobody else. A change names the elements that were found by their IDs, so that every node changes the same
+# elements without searching.
+#
+# A quick search is a path of names with attribute tests, such as `//node_state[@uname='n1']//nvpair[@name='x']`. Each
+# part that begins with `//` is evaluated separately, which keeps the time linear; libxml2 would compare all matches
+# with each other.
 
 
 LENGTH_MAX = 4_096
 TESTS_MAX = 16
 PARTS_MAX = 4
-_WHOLE_NAME = r"[A-Za-z_][\w.-]*(?![\w.-])"  # all of it: @vendor is not @vend and "or"
+# Matches only a whole name, so that @vendor is not read as @vend and "or".
+_WHOLE_NAME = r"[A-Za-z_][\w.-]*(?![\w.-])"
 _SEARCH_STEP = lazy_pattern(rf"(//?)({_WHOLE_NAME}|\*)", re.ASCII)
 _VALUE = r"""(?:'[^']*'|"[^"]*")\s*"""
 _NEXT = r"(and\b|or\b|\])"
@@ -33,28 +39,33 @@ TESTS = lazy_pattern(rf"\s*@{_WHOLE_NAME}\s*(?:=\s*{_VALUE})?{_NEXT}", re.ASCII)
 _CONDITION = (
     rf"(?:@{_WHOLE_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_WHOLE_NAME}\s*,\s*{_VALUE}\)\s*)"
 )
-TESTS_OF_LISTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)  # of `acl`
+# The tests that `acl` allows.
+TESTS_OF_LISTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)
 _PLACE = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
 _ATTRIBUTE = lazy_pattern(rf"/@({_WHOLE_NAME})", re.ASCII)
 _TESTED = lazy_pattern(rf"@({_WHOLE_NAME})", re.ASCII)
 
 
 class _Part(msgspec.Struct):
-    """The part of a search from one // to the next. `below`: how many steps lead down from its first element to what it finds."""
+    """The part of a search from one // to the next."""
 
     path: str
-    below: int = 0
+    below: int = 0  # The number of steps from its first element down to its matches.
 
 
 def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
-    """Whether a search is of the kind that `quick` can answer. `tests`: what may stand in brackets. A change can name what it has found by
-    the values of TESTS only."""
+    """Return whether `quick_search` can evaluate a search.
+
+    `tests` matches what is allowed in brackets. A change can identify its matches only by the values in TESTS.
+    """
     return _parts(search, tests) is not None
 
 
 def quick(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[Element] | None:
-    """What a quick search finds, in the order of the document; None for any other, and where libxml2 refuses it (it has bounds of its own).
-    An attribute stands for its element."""
+    """Return the matches of a quick search in document order. An attribute stands for its element.
+
+    Return None for any other search, and if libxml2 refuses it, which has limits of its own.
+    """
     parts = _parts(search, tests)
     if parts is None:
         return None
@@ -72,7 +83,7 @@ def quick(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[El
 
 
 def _parts(search: str, tests: re.Pattern[str] = TESTS) -> list[_Part] | None:
-    """The parts of a quick search; None if the search is not quick."""
+    """Return the parts of a quick search, or None if the search is not quick."""
     if len(search) > LENGTH_MAX or len(_TESTED.findall(search)) > TESTS_MAX:
         return None
     parts: list[_Part] = []
@@ -99,8 +110,10 @@ def _parts(search: str, tests: re.Pattern[str] = TESTS) -> list[_Part] | None:
 
 
 def _end_of_tests(search: str, at: int, tests: re.Pattern[str], *, is_child: bool) -> int | None:
-    """The position behind the brackets at `at`; None if they are not allowed. A number counts below one parent, so that it has no place
-    behind //."""
+    """Return the offset after the brackets at `at`, or None if they are not allowed.
+
+    A position counts within one parent, so it is not allowed after //.
+    """
     while search.startswith("[", at):
         if is_child and (place := _PLACE.match(search, at)) is not None:
             at = place.end()
@@ -115,13 +128,13 @@ def _end_of_tests(search: str, at: int, tests: re.Pattern[str], *, is_child: boo
 
 
 def is_path(text: str) -> bool:
-    """Whether it leads down step by step from the top, as those of patch sets do."""
+    """Return whether the text is a path that descends step by step from the root, like those of patch sets."""
     parts = _parts(text)
     return parts is not None and len(parts) == 1 and not text.startswith("//")
 
 
 def tested(search: str) -> list[str]:
-    """The attributes that a search asks for."""
+    """Return the names of the attributes that a search tests."""
     return list(dict.fromkeys(_TESTED.findall(search)))
 
 
@@ -131,19 +144,21 @@ _VALUE_LENGTH_MAX = 200
 
 
 def chosen(kind: str, found: list[Element]) -> list[Element]:
-    """What of it an operation of that kind changes."""
+    """Return those matches of a search that an operation of this kind changes."""
     if not kind.startswith("delete"):
         found = [each for each in found if not is_comment(each)]
     return found[:1] if kind in _OF_THE_FIRST else found
 
 
 def path_to(elements: list[Element], search: str) -> str | None:
-    """The path that stands for a search which has found one element; None where that takes a patch set (`deletions`)."""
+    """Return a path that replaces a search with a single match, or None if a patch set is needed instead (`deletions`)."""
     return _path(elements[0], search) if len(elements) == 1 and not is_comment(elements[0]) else None
 
 
 def deletions(elements: list[Element], search: str) -> bytes:
-    """A patch set that takes the elements away, whatever the version. The last ones go first, so that the places of the others hold."""
+    """Return a patch set that deletes the elements from any version. The last are deleted first, so that the other
+    positions stay valid.
+    """
     diff = etree.Element("diff", format="2")
     for element in reversed(elements):
         change = etree.SubElement(diff, "change", operation="delete", path=_path(element, search))
@@ -154,8 +169,10 @@ def deletions(elements: list[Element], search: str) -> bytes:
 
 
 def _path(element: Element, search: str) -> str:
-    """The path of an element by ids, with the values that the search has asked for: where another change was faster, nothing is there any
-    more."""
+    """Return an element's path by IDs, with the attribute values that the search tested.
+
+    If another change modifies those first, the path matches nothing.
+    """
     if is_comment(element):
         return element_path(element)
     values = [(name, element.get(name)) for name in tested(search)[:_VALUES_MAX] if name != "id"]
@@ -167,20 +184,21 @@ def _path(element: Element, search: str) -> str:
     return element_path(element) + "".join(tests)
 
 
-# Where elements stand for a patch set: what its paths name, and which siblings have changed their places.
-# A patch set may have thousands of changes, each with a path from the top. XPath would go through all siblings for each of them. So the
-# children of an element that many paths lead through are sorted by tag and id once, and looked up after that. What is found is what XPath
-# finds: the first match in the order of the document. Paths of any other form are left to XPath.
+# Resolving the paths of a patch set. It may have thousands of changes, each with a path from the root, and XPath would
+# scan all siblings for each one. So the children of an element that many paths pass through are indexed once by tag and
+# ID. The result is the same as with XPath: the first match in document order. Paths of any other form are left to
+# XPath.
 
 
-FEW = 8  # paths for which it is not worth while to sort anything
+FEW = 8  # For up to this many paths, building an index does not pay.
 _NAME = r"[A-Za-z_][\w.-]*"
 _TEST = rf"\[@({_NAME})=('[^']*'|\"[^\"]*\")\]"
 _STEP = lazy_pattern(rf"/({_NAME})((?:{_TEST})*)", re.ASCII)
 _TESTS = lazy_pattern(_TEST, re.ASCII)
 _SORTED_BY = ("id", "id-ref")
 
-Key = tuple[str, str, str]  # tag, one of _SORTED_BY, its value; ("primitive", "", "") has all of the tag
+# (tag, one of _INDEXED_ATTRIBUTES, its value). A key like ("primitive", "", "") covers all elements with the tag.
+Key = tuple[str, str, str]
 
 
 class _Step(msgspec.Struct):
@@ -193,8 +211,10 @@ class _Step(msgspec.Struct):
 
 
 class Finder:
-    """Finds elements by their paths in one document, while it is changed: `leaves` and `renamed` are told of it. Elements that join are not
-    found by it."""
+    """Finds elements by path in a document that is being changed.
+
+    Report changes with `on_remove` and `on_attributes_changed`. Newly inserted elements are not found.
+    """
 
     __slots__ = ("_asked", "_children", "_root")
 
@@ -204,7 +224,7 @@ class Finder:
         self._children: dict[Element, dict[Key, dict[Element, None]]] = {}
 
     def find(self, path: str, position: int | None = None) -> Element | None:
-        """The element that a path names, or None. A comment is named by its `position` in the parent."""
+        """Return the element that a path names, or None. A comment is identified by its `position` in the parent."""
         if path.endswith("/comment"):
             parent = self.find(path[: -len("/comment")])
             if parent is None or position is None or position >= len(parent):
@@ -241,20 +261,21 @@ class Finder:
         return known
 
     def leaves(self, element: Element) -> None:
-        """Forget an element. Call it before the element is taken out."""
+        """Forget an element. Call this before the element is removed."""
         parent = element.getparent()
         if parent is not None and (known := self._children.get(parent)) is not None and not is_comment(element):
             for key in keys_of(element):
                 known[key].pop(element, None)
 
     def renamed(self, element: Element, before: list[Key]) -> None:
-        """Note that an element's attributes have changed. `before`: its keys until then."""
+        """Update the index after an element's attributes have changed. `before` holds its previous keys."""
         parent, keys = element.getparent(), keys_of(element)
         if keys == before or parent is None or (known := self._children.get(parent)) is None:
             return
         for key in before[1:]:
             known[key].pop(element, None)
-        if any(known.get(key) for key in keys[1:]):  # who comes first says the document
+        # The document order decides which comes first, so the index must be rebuilt.
+        if any(known.get(key) for key in keys[1:]):
             del self._children[parent]
             return
         for key in keys[1:]:
@@ -262,13 +283,13 @@ class Finder:
 
 
 def keys_of(element: Element) -> list[Key]:
-    """The keys under which an element is found. The first is that of all elements with its tag."""
+    """Return the index keys of an element. The first is the key of all elements with its tag."""
     tag = str(element.tag)
     return [(tag, "", ""), *((tag, name, value) for name in _SORTED_BY if (value := element.get(name)) is not None)]
 
 
 def is_looked_up(path: str) -> bool:
-    """Whether it can be found without a search through all siblings."""
+    """Return whether a path can be resolved without scanning all siblings."""
     return _steps(path.removesuffix("/comment")) is not None
 
 
@@ -277,7 +298,7 @@ def _has(element: Element, step: _Step) -> bool:
 
 
 def _steps(path: str) -> list[_Step] | None:
-    """The steps of a path; None if it is not a path of names and ids."""
+    """Return the steps of a path, or None if it is not a path of names and IDs."""
     if len(path) > LENGTH_MAX:
         return None
     steps: list[_Step] = []
@@ -300,14 +321,17 @@ def _by_xpath(root: Element, path: str) -> Element | None:
     return matches[0]
 
 
-# Which of some siblings changed their places, as Pacemaker's patch sets count it.
+# Which siblings have changed position, as Pacemaker's patch sets count it.
 
 T = TypeVar("T", bound=Hashable)
 
 
 def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
-    """The siblings `asked` for whose place differs, one after the other. Of one that moved to the front its old place no longer counts for
-    the others, of one that moved to the back its new one."""
+    """Return those of `candidates` whose position differs, examining them in order.
+
+    Once a sibling is found to have moved to the front, its old position no longer counts for the others. For one that
+    moved to the back, its new position no longer counts.
+    """
     if before == after:
         return []
     left_old, left_new = list(before), list(after)
@@ -322,7 +346,7 @@ def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> li
 
 
 def displaced_attributes(before: list[tuple[str, str]], after: list[tuple[str, str]]) -> list[str]:
-    """Names of attributes that kept their value, but stand elsewhere."""
+    """Return the names of the attributes that kept their value but changed position."""
     kept = dict(after)
     return displaced(
         [name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after]

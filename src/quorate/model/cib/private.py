@@ -1,8 +1,11 @@
-"""Private attributes of nodes (`attrd_updater --private`): all members hold them with the node's state, and nobody sees them there.
+"""Private node attributes (`attrd_updater --private`). All members store them in the node's state, but they are hidden
+from users.
 
-They live and end like transient attributes. Whoever reads or changes the configuration or the status gets the document without them
-(`private_aside`), and so does the scheduler. An attribute is private on all members or on none: the member that sets it first decides. A
-remote node follows the members, and decides about other names for itself alone (`set_attribute`). Before the rule `MEMBERS_PRIVACY`, the
+They have the same lifetime as transient attributes. Clients that read or change the configuration or the status get the
+document without them (`without_private`), and so does the scheduler.
+
+An attribute is private on all members or on none; the member that sets it first decides. A remote node follows the
+members, and decides about other names for itself alone (`set_attribute`). Before the log rule `MEMBERS_PRIVACY`, the
 first node of any kind decided for all (`is_private`, `becomes_private`).
 """
 
@@ -19,7 +22,7 @@ from . import status
 from .document import Cib, Element, detach
 from .remotes import remote_names
 
-# What quorate itself keeps in private attributes.
+# The private attributes that quorate itself uses.
 OWN_NAMES = frozenset(
     (
         "#disabled-parts",
@@ -36,24 +39,27 @@ OWN_NAMES = frozenset(
         "quorate-update",
     )
 )
-_CHOSEN = "chosen"  # marks a member's pair that is private because a member asked for it; earlier releases did not note who had asked
+# Marks a member's pair that is private because a member requested it. Earlier releases did not record who had.
+_CHOSEN = "chosen"
 _PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 
 
 def known_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
-    """A node's attribute, private or not."""
+    """Return the value of a node's attribute, whether it is private or not."""
     pair = _pair(cib, node, name)
     return status.get_attribute(cib, node, name, set_type) if pair is None else pair.get("value")
 
 
 def is_private(cib: Cib, name: str) -> bool:
-    """Whether an attribute is private. One that was deleted counts too: it stays private when it is set again. Asked for each attribute
-    that is set: all nodes in one pass."""
+    """Return whether an attribute is private. A deleted one counts too, because it stays private when it is set again.
+
+    This is called for every attribute that is set, so it checks all nodes in one pass.
+    """
     return _is_in(cib, status.PRIVATE, name)
 
 
 def becomes_private(cib: Cib, name: str) -> bool:
-    """Whether `--private` counts for this attribute: it does for a new one."""
+    """Return whether `--private` takes effect for this attribute, which it does only for a new one."""
     return not any(_is_in(cib, part, name) for part in _PUBLIC)
 
 
@@ -70,12 +76,15 @@ def is_private_on(cib: Cib, node: str, name: str) -> bool:
 def set_attribute(
     cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, asks_private: bool
 ) -> bool:
-    """Set or delete (None) an attribute, in private or in public, by the rule `MEMBERS_PRIVACY`. Return whether anything changed."""
+    """Set an attribute, or delete it if `value` is None, as private or public by the rule `MEMBERS_PRIVACY`. Return
+    whether anything changed.
+    """
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
     hidden = _pairs_of_members(cib, (status.PRIVATE,), name)
     changed = False
     if hidden and not (is_remote or asks_private or name in OWN_NAMES or any(pair.get(_CHOSEN) for pair in hidden)):
-        changed, hidden = _publish(cib, hidden), []  # an earlier release may have hidden it on a remote node's request
+        # An earlier release may have hidden it at a remote node's request.
+        changed, hidden = _publish(cib, hidden), []
     stays_private = bool(hidden) or (is_remote and _pair(cib, node, name) is not None)
     if not stays_private and not (asks_private and (name in OWN_NAMES or not _pairs_of_members(cib, _PUBLIC, name))):
         return status.set_attribute(cib, node, name, value, set_type, set_id) or changed
@@ -87,7 +96,7 @@ def set_attribute(
 
 
 def publish_hidden_by_remotes(cib: Cib) -> None:
-    """Make the members' attributes public again that an earlier release may have hidden on a remote node's request."""
+    """Make the members' attributes public again that an earlier release may have hidden at a remote node's request."""
     remotes = [
         state for state in cib.status.iterchildren("node_state") if _is_remote(cib, state, state.get("uname", ""))
     ]
@@ -128,7 +137,7 @@ def _pairs_of_members(cib: Cib, parts: tuple[str, ...], name: str) -> list[Eleme
 
 
 def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:
-    """Set or delete (None). Tells whether the value changed."""
+    """Set a private attribute, or delete it if `value` is None. Return whether the value changed."""
     pair, text = _pair(cib, node, name), None if value is None else status.xml_text(value)
     if pair is None:
         if text is None:
@@ -144,7 +153,9 @@ def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:
 
 
 def delete_private(cib: Cib, node: str, pattern: str) -> bool:
-    """Delete the node's private attributes whose names match a regular expression anywhere. A malformed one matches nothing."""
+    """Delete the node's private attributes whose names match a regular expression anywhere. A malformed expression
+    matches nothing.
+    """
     try:
         expression = compiled(pattern)
     except PatternError:
@@ -159,7 +170,9 @@ def delete_private(cib: Cib, node: str, pattern: str) -> bool:
 
 @contextmanager
 def private_aside(cib: Cib) -> Iterator[None]:
-    """The status section as others see it. Back they go to where they were, on the nodes that are still there."""
+    """Hide the private attributes for the duration of the block. Afterwards they are restored on the nodes that still
+    exist.
+    """
     own = [
         (state.get("uname", ""), state.index(part), part)
         for state in cib.status

@@ -1,4 +1,6 @@
-"""Says what the cluster would do about a failed monitor, so that a node knows how much is at stake before it acts on an event."""
+"""Predict what the cluster would do about a failed monitor, so that a node knows how much is at stake before it acts on
+an event.
+"""
 
 from __future__ import annotations
 
@@ -13,24 +15,24 @@ from .meta import find_meta, find_possible_meta
 from .status import INFINITY
 
 EVENT_OPTION = "monitor-on-event"
-RECOVERY_META = "recovery"  # in the requests that a remote node gets
+RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
-# polled: events are turned off. restart: the service is restarted on its node. move: it has to leave its node. lasting: the cluster
-# cannot take the recovery back, as with a promotion elsewhere, a fenced node or a blocked service.
+# polled: events are turned off. restart: the service is restarted on its node. move: it has to leave its node. lasting:
+# the cluster cannot undo the recovery, as with a promotion elsewhere, a fenced node or a blocked service.
 Recovery = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8
-_RESTARTING = ("restart", "ignore", "nothing")  # values of on-fail
-_STAYS_DOWN = ("block", "stop_only")  # values of multiple-active
+_RESTARTING = ("restart", "ignore", "nothing")  # Values of on-fail.
+_STAYS_DOWN = ("block", "stop_only")  # Values of multiple-active.
 
 
 def mentions_events(cib: Cib) -> bool:
-    """Return whether any resource may have events turned off. This is much cheaper than asking for each."""
+    """Return whether any resource may have events turned off. This is much cheaper than checking each resource."""
     return bool(cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=EVENT_OPTION))
 
 
 def hears_events(cib: Cib, resource: str) -> bool:
-    """Return whether events may bring the resource's monitor forward."""
+    """Return whether an event may trigger the resource's monitor early."""
     return is_true(find_meta(cib, resource, EVENT_OPTION), True)
 
 
@@ -40,7 +42,7 @@ def restarts_on_failure(request: ActionRequest) -> bool:
 
 
 def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
-    """Return what follows if this recurring monitor fails once more."""
+    """Return the recovery that follows if this recurring monitor fails once more."""
     resource = monitor.resource
     if not hears_events(cib, resource):
         return "polled"
@@ -53,7 +55,7 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
 
 
 def read_recovery(monitor: ActionRequest) -> Recovery:
-    """Return the prediction that a request brings along. An older cluster node sends none, and then the worst is assumed."""
+    """Return the prediction that a request carries. An older cluster node sends none, and then the worst is assumed."""
     value = monitor.meta.get(RECOVERY_META)
     return cast("Recovery", value) if value in get_args(Recovery) else "lasting"
 

@@ -1,4 +1,4 @@
-"""Remote and guest nodes in the CIB: who they are, and their node_state.
+"""Remote and guest nodes in the CIB: their names in the configuration, and their node_state.
 
 Source: Pacemaker Remote; status sections of Pacemaker's clusters: `remote_node`, `in_ccm`, `node_fenced`.
 """
@@ -15,10 +15,12 @@ from .status import find_node_state, made_node_state
 
 _KEY = "remote-names"
 CONNECTION = ("ocf", "pacemaker", "remote")
-GUEST = "remote-node"  # meta attribute of a resource that provides a node
+GUEST = "remote-node"  # The meta attribute of a resource that provides a guest node.
 
 
 class _Of(Protocol):
+    """An action request or result, which names its agent."""
+
     @property
     def agent_class(self) -> str: ...
     @property
@@ -28,18 +30,20 @@ class _Of(Protocol):
 
 
 def is_connection(what: _Of) -> bool:
-    """Whether an action is one of a connection to a remote or guest node."""
+    """Return whether an action belongs to a connection to a remote or guest node."""
     return (what.agent_class, what.provider, what.agent) == CONNECTION
 
 
 def is_connection_element(element: Element) -> bool:
-    """Whether the element names the agent of a remote connection. `element`: a `primitive` without a template, a `template` or an
-    `lrm_resource`."""
+    """Return whether an element names the agent of a remote connection.
+
+    `element` is a `primitive` without a template, a `template` or an `lrm_resource`.
+    """
     return (element.get("class"), element.get("provider"), element.get("type")) == CONNECTION
 
 
 def remote_names(cib: Cib) -> frozenset[str]:
-    """Names of the remote and guest nodes that the configuration has. Read once for each state of the configuration."""
+    """Return the names of the configured remote and guest nodes. The result is cached until the configuration changes."""
     known = cib.derived.get(_KEY)
     if known is None or known[0] != cib.configuration_changes:
         resources = cib.section("resources")
@@ -52,12 +56,12 @@ def remote_names(cib: Cib) -> frozenset[str]:
 
 
 def least_rules(cib: Cib) -> int:
-    """Up to which of the log's later rules a member must know them, where there are remote nodes."""
+    """Return the version of the replicated log's rules that a member must support if there are remote nodes."""
     return BUNDLES if has_nodes(cib) else REMOTE_NODES
 
 
 def connected_in(resources: Element) -> list[str]:
-    """The remote nodes alone: those that a fence device switches off."""
+    """Return only the remote nodes, which a fence device can power off, without guest nodes."""
     templates = {each.get("id") for each in resources.iter("template") if is_connection_element(each)}
     primitives = resources.iter("primitive")
     return [
@@ -66,14 +70,16 @@ def connected_in(resources: Element) -> list[str]:
 
 
 def remote_nodes(cib: Cib) -> tuple[str, ...]:
-    """The names of the remote nodes, without guest nodes, which are services."""
+    """Return the names of the remote nodes. Guest nodes, which are resources, are not included."""
     resources = cib.section("resources")
     return tuple(connected_in(resources)) if resources is not None else ()
 
 
 def names_in(resources: Element) -> list[str]:
-    """The names of remote nodes, guests and the nodes of bundles, each in the order of the document. `resources`: the section, or anything
-    above it."""
+    """Return the names of the remote nodes, guest nodes and bundle nodes, each group in document order.
+
+    `resources` is the resources section or any ancestor.
+    """
     found = connected_in(resources)
     pairs = resources.iterfind(".//meta_attributes/nvpair")
     return (
@@ -84,12 +90,14 @@ def names_in(resources: Element) -> list[str]:
 
 
 def mark_connected(cib: Cib, name: str) -> None:
-    """Mark that the connection of a remote node is up; whatever was fenced before is another matter."""
+    """Mark a remote node as connected, and clear the mark of any earlier fencing."""
     _mark(cib, name, in_ccm="true", fenced="0")
 
 
 def mark_away(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
-    """Mark that a remote node is not connected. `is_fenced`: it was fenced just now; that holds until it is connected again."""
+    """Mark a remote node as not connected. `is_fenced` says that it has just been fenced, which stays marked until it
+    reconnects.
+    """
     _mark(cib, name, in_ccm="false", fenced="1" if is_fenced else None)
 
 

@@ -1,8 +1,7 @@
-"""The schema of a document: checking the document or an edit against it, and upgrading to the newest one. Ids must be unique, and
-references must lead somewhere.
+"""Validate a CIB or an edit against the schema in `grammar`, and upgrade a CIB to the newest schema.
 
-Every complaint names element, id and line and says what to do. The status section is free. A document whose
-`validate-with` is "none" is not checked.
+IDs must be unique, and references must resolve. Every error names the element, ID and line, and gives a remedy. The
+status section is not validated, nor is a document whose `validate-with` is "none".
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ REPORTS_MAX = 200
 
 
 def validate(cib: Cib) -> list[Flaw]:
-    """All complaints about the document, in document order, at most REPORTS_MAX."""
+    """Return the errors of the document in document order, at most REPORTS_MAX."""
     if _is_unchecked(cib):
         return []
     reports, ids = _check_root(cib), _Ids(cib)
@@ -38,7 +37,9 @@ def validate(cib: Cib) -> list[Flaw]:
 
 
 def validate_edit(edit: Edit) -> list[Flaw]:
-    """Complaints about what the edit touched. If the document was valid before, none means that it is valid now."""
+    """Return the errors in the parts that an edit touched. If the document was valid before and there are none, it is
+    still valid.
+    """
     cib = edit.cib
     if _is_unchecked(cib):
         return []
@@ -62,7 +63,9 @@ def validate_edit(edit: Edit) -> list[Flaw]:
 
 
 class _Ids:
-    """Who has an id, for as long as one check lasts. Thousands may have the same one, and each of them asks."""
+    """Caches the owners of each ID for one validation. Thousands of elements may share an ID, and each of them looks it
+    up.
+    """
 
     __slots__ = ("_index", "_known")
 
@@ -71,7 +74,9 @@ class _Ids:
         self._known: dict[str, tuple[Element, ...]] = {}
 
     def owners(self, id: str) -> tuple[Element, ...]:
-        """The first two: an id is unique in the document, but for those that name something outside it."""
+        """Return the first two elements that define an ID. Elements in `OUTSIDE_IDS` do not count, because their IDs
+        need not be unique.
+        """
         known = self._known.get(id)
         if known is None:
             owners = (element for element in self._index.get(id, ()) if element.tag not in OUTSIDE_IDS)
@@ -114,7 +119,7 @@ def _check_root(cib: Cib) -> list[Flaw]:
 def _check_element(ids: _Ids, element: Element, *, new: bool = False) -> list[Flaw]:
     shape = ELEMENTS.get(str(element.tag))
     if shape is None:
-        return []  # its parent complains about it
+        return []  # The check of its parent reports the unknown element.
     reports = _check_shape(element, shape)
     reports += _check_id(ids, element, new=new)
     reports += _check_references(ids, element, shape)
@@ -170,7 +175,7 @@ def _check_children(element: Element, shape: Shape) -> list[Flaw]:
 
 
 def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Flaw]:
-    """Report an id that is used twice. Of two with one id the later one is at fault, or the `new` one, wherever it stands."""
+    """Report a duplicate ID. The later element is at fault, or the `new` one regardless of its position."""
     id = element.get("id")
     if id is None or element.tag in OUTSIDE_IDS:
         return
@@ -192,7 +197,7 @@ def _check_references(ids: _Ids, element: Element, shape: Shape) -> Iterable[Fla
 
 
 def _check_dangling(ids: _Ids, edit: Edit) -> Iterable[Flaw]:
-    """What referred to something that was taken out or renamed."""
+    """Report the references to IDs that the edit has removed or renamed."""
     gone: dict[str, None] = {}
     for path, _, top in edit.removed:
         if path.startswith("/cib/configuration"):
@@ -216,22 +221,24 @@ def _dangling(referrer: Element, id: str) -> Flaw:
 _LOOSE = frozenset({"obj_ref"})
 
 
-# Bringing a configuration to the newest schema this program writes.
-# Old spellings that the grammar still accepts (master, roles Master and Slave) stay: they mean the same. Changed is what newer schemas
-# refuse: access control lists of the first kind, old names of cluster options, `requires` on operations. Source: Pacemaker Explained,
-# "Upgrading the configuration", and what `cibadmin --upgrade` makes of such documents.
+# The rest of this file upgrades a configuration to the newest schema that quorate writes. Old spellings that the
+# grammar still accepts (master, and the roles Master and Slave) stay, because they mean the same. Only what newer
+# schemas refuse is changed: ACLs in the original syntax, old names of cluster options, and `requires` on operations.
+# Source: Pacemaker Explained, "Upgrading the configuration", and what `cibadmin --upgrade` makes of such documents.
 
 _GENERATION = lazy_pattern(r"pacemaker-(\d+)\.(\d+)")
 
 
 def generation(schema: str | None) -> tuple[int, int] | None:
-    """(3, 9) for pacemaker-3.9; None for a schema without a number (none, pacemaker-next)."""
+    """Return the version of a schema, such as (3, 9) for pacemaker-3.9, or None if it has no number (none,
+    pacemaker-next).
+    """
     match = _GENERATION.fullmatch(schema or "")
     return None if match is None else (int(match[1]), int(match[2]))
 
 
 def upgrade(edit: Edit) -> None:
-    """Bring the document to the newest schema. Nothing happens to a document that is as new, or whose schema is none."""
+    """Upgrade the document to the newest schema. Do nothing if it is already that new, or if its schema has no version."""
     root = edit.cib.root
     have, newest = generation(root.get("validate-with")), generation(SCHEMA_DEFAULT)
     if have is None or newest is None or have >= newest:
@@ -252,7 +259,7 @@ def _rename_options(edit: Edit) -> None:
 
 
 def _move_requirement(edit: Edit, operation: Element) -> None:
-    """`requires` on an operation becomes the resource's meta attribute, unless the resource has one."""
+    """Turn `requires` on an operation into a meta attribute of the resource, unless the resource already has one."""
     required = operation.get("requires")
     if required is None:
         return
@@ -284,7 +291,7 @@ def _upgrade_access(edit: Edit) -> None:
         name = user.get("id", "")
         target = etree.Element("acl_target", id=name)
         own = [made for rule in user.iterchildren("read", "write", "deny") if (made := _permission(rule)) is not None]
-        edit.remove(user)  # its rules' ids move to the role
+        edit.remove(user)  # The IDs of its rules move to the role.
         if own:
             role = etree.Element("acl_role", id=f"auto-{name}")
             role.extend(own)
@@ -296,8 +303,11 @@ def _upgrade_access(edit: Edit) -> None:
 
 
 def _permission(rule: Element) -> Element | None:
-    """An acl_permission for a <read>, <write> or <deny>. Newer schemas know single attributes only of a kind of element: elsewhere a denial
-    covers the whole element then, and a grant goes (None), so that nobody gets more than he had."""
+    """Return an acl_permission for a <read>, <write> or <deny>, or None if the rule must be dropped.
+
+    Newer schemas allow a single attribute only together with an element type. In other cases a denial is widened to the
+    whole element and a grant is dropped, so that no user gains permissions.
+    """
     made = etree.Element("acl_permission", id=rule.get("id", ""), kind=str(rule.tag))
     xpath, reference, tag, attribute = (rule.get(name) for name in ("xpath", "ref", "tag", "attribute"))
     if attribute is not None and (xpath, reference) != (None, None) and rule.tag != "deny":

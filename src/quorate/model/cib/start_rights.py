@@ -1,28 +1,30 @@
-"""The right that a node needs to start or promote a resource, if the resource's `requires` asks for less than usual.
+"""The permission that a node needs to start or promote a resource whose `requires` asks for less than usual.
 
-Usually a start needs the right to take over: quorum, and every lost node fenced or waited for. Only a `requires` that is written in the
-configuration lowers that. Its default does not, because it is `quorum` also where a waiting time replaces the fence device.
+Usually a start needs the permission to fail over: quorum, and every lost node fenced or waited for. Only an explicit
+`requires` in the configuration lowers that. Its default does not, because the default is `quorum` even where a waiting
+time replaces the fence device.
 
-The scheduler writes the lower right into the meta attributes of the action, the controller and the executor read it there. An earlier
-release ignores it, and waits. Source: Pacemaker Explained, the resource meta attribute `requires`.
+The scheduler writes the lower requirement into the meta attributes of the action, and the controller and the executor
+read it there. An earlier release ignores it, and waits. Source: Pacemaker Explained, the resource meta attribute
+`requires`.
 """
 
 from __future__ import annotations
 
 from .document import Cib
 
-START_REQUIRES = "start_requires"  # meta attribute of a start, a promotion or the arrival of a migration
-QUORUM, NOTHING = "quorum", "nothing"  # its values
+START_REQUIRES = "start_requires"  # A meta attribute of a start, a promotion or the arrival of a migration.
+QUORUM, NOTHING = "quorum", "nothing"  # The values of that attribute.
 
 
 def has_lower_requirement(cib: Cib) -> bool:
-    """Return whether the configuration lets any resource start before lost nodes are settled."""
+    """Return whether the configuration lets any resource start before lost nodes are known to be stopped."""
     pairs = cib.configuration.iterfind(".//meta_attributes/nvpair[@name='requires']")
     return any(pair.get("value", "").lower() in (QUORUM, NOTHING) for pair in pairs)
 
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
-    """Return whether the resource, what it is part of, or else the defaults say `requires=nothing`."""
+    """Return whether `requires=nothing` is set on the resource, or else on a parent, or else in the defaults."""
     element = cib.find_id(resource.partition(":")[0])
     if element is None:
         return False

@@ -1,10 +1,14 @@
-"""The status section as Pacemaker writes it: node states, operation history, transient attributes, fail counts.
+"""Read and write the status section in Pacemaker's format: node states, operation history, transient attributes and
+fail counts.
 
-Every replica calls these functions when it applies an entry, so the outcome depends on the document and the arguments
-only. They bump no version (the log's apply does) and tell whether something changed. Elements are reached from the
-status section downwards by id, never by a search of the document: ids repeat from node to node.
+Every replica calls these functions when it applies a log entry, so the outcome depends only on the document and the
+arguments. They return whether something changed, and leave incrementing the version to the code that applies the log.
+Elements are reached by ID from the status section downwards, never by searching the document, because IDs repeat from
+node to node.
 
-What is *not* decided here: whether an entry may be applied, and when a node is in the cluster.
+Other modules decide whether an entry may be applied, and when a node is a member. A resource is *sought* on a node if
+it may run there and must be probed (see `status_marks`).
+
 Source: status sections of Pacemaker 2.1.5 clusters; Pacemaker Explained, "Status"; Pacemaker Administration.
 """
 
@@ -27,16 +31,18 @@ from .document import Cib, Element, detach, parse_fragment
 from .options import options_at
 from .status_marks import ORIGIN, is_sought, note_record, seek
 
-FEATURE_SET = "3.16.1"  # of Pacemaker 2.1.5: what agents see, and what stands beside each operation
+FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stored with each operation.
 
+# The values of `op-status`.
 COMPLETE, CANCELLED, TIMEOUT, NOT_SUPPORTED, ERROR, ERROR_HARD, ERROR_FATAL = 0, 1, 2, 3, 4, 5, 6
 NOT_INSTALLED, NOT_CONNECTED, INVALID, PENDING = 7, 8, 9, -1
-RC_UNKNOWN = 193  # of an operation that has not ended
-RC_REFUSED = 99  # Pacemaker's "direct nack": not executed, nothing is known to have changed
+RC_UNKNOWN = 193  # The return code of a pending operation.
+# Pacemaker's "direct nack": the operation was not executed, and nothing is known to have changed.
+RC_REFUSED = 99
 INFINITY = 1_000_000
-HISTORIES_MAX = 20_000  # places remembered
+HISTORIES_MAX = 20_000  # The size limit of the cache `Cib.histories`.
 SET_TYPES = ("instance_attributes", "utilization")
-PRIVATE = "private_attributes"  # see `private`
+PRIVATE = "private_attributes"  # See the module `private`.
 _OWN_PARTS = ("lrm", "transient_attributes", PRIVATE)
 _FAILED_STATUS = frozenset({TIMEOUT, NOT_SUPPORTED, ERROR, NOT_CONNECTED, NOT_INSTALLED, INVALID, 10, 11})
 
@@ -55,7 +61,7 @@ _not_xml = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 
 
 def xml_text(text: str) -> str:
-    """Agents print and clients send what they like: characters that XML cannot hold become a question mark."""
+    """Replace the characters that XML cannot hold with question marks. Agents and clients may send any characters."""
     return _not_xml.sub("?", text)
 
 
@@ -71,7 +77,7 @@ def find_node_state(cib: Cib, name: str) -> Element | None:
 
 
 def node_names(cib: Cib) -> list[str]:
-    """The nodes that the status section knows, in its order."""
+    """Return the nodes in the status section, in document order."""
     return [name for state in cib.status.iterchildren("node_state") if (name := state.get("uname"))]
 
 
@@ -86,9 +92,10 @@ def set_node_state(
     expected: str | None = None,
     origin: str | None = None,
 ) -> bool:
-    """Create or change a node's state; None leaves an attribute as it is.
+    """Create or change a node's state. None leaves an attribute unchanged.
 
-    `crmd` is online or offline, `join` member, down or pending, `expected` member or down, as Pacemaker 2.1.5 writes.
+    As in Pacemaker 2.1.5, `crmd` is online or offline, `join` is member, down or pending, and `expected` is member or
+    down.
     """
     state, changed = _node_state(cib, name, id)
     wanted = (
@@ -104,7 +111,7 @@ def set_node_state(
 
 
 def erase_node(cib: Cib, name: str) -> bool:
-    """Forget a node's history and transient attributes: it was fenced, has left, or has booted since."""
+    """Remove a node's history and transient attributes, because it was fenced, has left, or has rebooted."""
     state = find_node_state(cib, name)
     if state is None:
         return False
@@ -115,8 +122,11 @@ def erase_node(cib: Cib, name: str) -> bool:
 
 
 def replace_node_state(cib: Cib, element: Element | bytes) -> bool:
-    """Take a node's own history and transient attributes from `element`, its node_state; whether it is a member stays
-    as this document has it. Raises CibError or ValueError for what is no node_state."""
+    """Replace a node's history and transient attributes with those in `element`, its node_state. Its membership state
+    is unchanged.
+
+    Raises CibError or ValueError if `element` is not a node_state.
+    """
     source = parse_fragment(element) if isinstance(element, bytes) else element
     name = source.get("uname")
     if source.tag != "node_state" or not name:
@@ -133,7 +143,7 @@ def replace_node_state(cib: Cib, element: Element | bytes) -> bool:
 
 
 def node_state_bytes(cib: Cib, name: str) -> bytes | None:
-    """A node's node_state as XML, for its Hello; None when the status section does not know it."""
+    """Return a node's node_state as XML for its Hello message, or None if the status section does not have it."""
     state = find_node_state(cib, name)
     return None if state is None else etree.tostring(state)
 
@@ -147,6 +157,7 @@ def made_node_state(cib: Cib, name: str) -> Element:
 
 
 def _node_state(cib: Cib, name: str, id: str | None = None) -> tuple[Element, bool]:
+    """Return a node's node_state, creating it if necessary, and whether that changed anything."""
     state = find_node_state(cib, name)
     if state is not None:
         if id is not None and state.get("id") != id:
@@ -160,7 +171,7 @@ def _node_state(cib: Cib, name: str, id: str | None = None) -> tuple[Element, bo
 
 
 def _configured_id(cib: Cib, name: str) -> str:
-    """A cluster node's id stands in the configuration; a remote node's id is its name."""
+    """Return a node's ID. That of a cluster node is in the configuration, and that of a remote node is its name."""
     found = _configured_node(cib.root, name=name)
     return (found[0].get("id") if found else None) or name
 
@@ -173,7 +184,9 @@ def _set(element: Element, attribute: str, value: str | None) -> bool:
 
 
 def transition_target(key: str) -> int | None:
-    """The expected return code in a transition key "ACTION:TRANSITION:TARGETRC:UUID"; None if it is no such key."""
+    """Return the expected return code from a transition key "ACTION:TRANSITION:TARGETRC:UUID", or None if the key is
+    malformed.
+    """
     parts = key.split(":", 3)
     try:
         return int(parts[2]) if len(parts) == 4 else None
@@ -182,7 +195,9 @@ def transition_target(key: str) -> int | None:
 
 
 def has_failed(rc: int, status: int, key: str) -> bool:
-    """Whether a result counts as a failure: an op-status that says so, or another code than the expected one."""
+    """Return whether a result is a failure, because of its op-status or because its return code is not the expected
+    one.
+    """
     if status in (CANCELLED, PENDING):
         return False
     if status in _FAILED_STATUS:
@@ -192,13 +207,18 @@ def has_failed(rc: int, status: int, key: str) -> bool:
 
 
 def effective_rc(rc: int) -> int:
-    """A service that runs degraded (OCF 190, 191) runs: this is told, and is no failure that counts."""
+    """Map the degraded codes (OCF 190, 191) to their healthy ones. A degraded service is reported, but does not count
+    as failed.
+    """
     return {190: 0, 191: 8}.get(rc, rc)
 
 
 def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_SET, at: int = 0) -> bool:
-    """Write that an operation has been asked for and has not ended, whatever `record-pending` says: the next plan is made by it. `at`:
-    wall seconds, when known to every replica."""
+    """Record that an operation is pending. This ignores `record-pending`, because the next transition is computed from
+    the record.
+
+    `at` is the time in wall-clock seconds, if every replica knows it.
+    """
     if request.operation in _NOT_RECORDED:
         return False
     if request.agent_class == "" or request.operation == "" or _is_beside_the_search(cib, request):
@@ -224,14 +244,14 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     resource = _resource(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
     if (
         bundles.NODE in request.meta and "container" in request.meta
-    ):  # when the replica is deleted, nothing else says what it led into
+    ):  # Once the replica is deleted, nothing else shows which container the connection led to.
         resource.set("container", request.meta["container"])
     identity = _plain_id(request.resource, request.operation, request.interval_ms)
     return _write_operation(resource, identity, values)
 
 
 def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET) -> bool:
-    """Write what came of an operation, in place of the one that it follows."""
+    """Record the result of an operation, replacing the record that it supersedes."""
     if result.status == CANCELLED:
         return _forget_recurring(cib, result.node, result.resource, result.operation, result.interval_ms)
     if result.operation in _NOT_RECORDED:
@@ -241,7 +261,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.rc == RC_REFUSED:
         return _forget_pending(cib, result.node, result.resource, result.key)
     operation, interval_ms = result.operation, result.interval_ms
-    if operation in _RELOADS:  # a reload is the new start of what runs, or the failure of a check
+    if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
         operation = "start" if result.status == COMPLETE else "monitor"
     failed = has_failed(result.rc, result.status, result.key)
     values = _operation_values(
@@ -280,13 +300,16 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
 
 
 def record_cancel(cib: Cib, cancel: ActionCancel) -> bool:
-    """A recurring operation is no more: its record goes."""
+    """Remove the record of a cancelled recurring operation."""
     return _forget_recurring(cib, cancel.node, cancel.resource, cancel.operation, cancel.interval_ms)
 
 
 def void_pending(cib: Cib, node: str, running: Collection[str] = ()) -> bool:
-    """Drop a node's pending records whose transition key is not among those that it is executing: requests that were
-    void at a view change, or died with the manager. What they were about to change is then unknown, and is looked for."""
+    """Drop a node's pending records, except those whose transition key is in `running`.
+
+    The dropped requests became void at a membership change, or died with the manager. The state of their resources is
+    then unknown, so those are probed.
+    """
     state = find_node_state(cib, node)
     changed = False
     for record in list(state.iter("lrm_rsc_op")) if state is not None else []:
@@ -297,8 +320,11 @@ def void_pending(cib: Cib, node: str, running: Collection[str] = ()) -> bool:
 
 
 def _forget_record(record: Element) -> None:
-    """Remove the record of an operation. With the last operation goes all that is known of the resource: an older monitor alone would tell
-    a lie."""
+    """Remove the record of an operation.
+
+    If it is the last operation, the resource's whole history is dropped, because an older monitor alone would be
+    misleading.
+    """
     resource = record.getparent()
     if resource is not None and record.get("id", "").endswith("_last_0"):
         seek(resource)
@@ -307,7 +333,7 @@ def _forget_record(record: Element) -> None:
 
 
 def pending_keys(cib: Cib, node: str) -> tuple[str, ...]:
-    """Transition keys of a node's operations that have not ended, in the order of the document."""
+    """Return the transition keys of a node's pending operations, in document order."""
     state = find_node_state(cib, node)
     if state is None:
         return ()
@@ -316,7 +342,9 @@ def pending_keys(cib: Cib, node: str) -> tuple[str, ...]:
 
 
 def request_digest(request: ActionRequest, without: Collection[str] = ()) -> str:
-    """`op-digest` of a request; without some parameters it is the digest of what is not secret."""
+    """Return the `op-digest` of a request. With the secret parameters in `without`, it is the digest of what is not
+    secret.
+    """
     parameters = {name: value for name, value in request.parameters.items() if name not in without}
     if request.interval_ms:
         parameters[META_TIMEOUT] = request.meta.get("timeout") or str(request.timeout_ms)
@@ -359,14 +387,20 @@ def _migration(operation: str, source: str | None, target: str | None) -> dict[s
 
 
 def _plain_id(resource: str, operation: str, interval_ms: int) -> str:
-    """The record of an operation that has not failed: the last one, except for monitors and migrations."""
+    """Return the record ID for an operation that has not failed: that of the last operation, except for recurring
+    operations and migrations.
+    """
     if interval_ms or operation in _MIGRATIONS:
         return f"{resource}_{operation}_{interval_ms}"
     return f"{resource}_last_0"
 
 
 def _record_ids(resource: str, operation: str, interval_ms: int, failed: bool) -> tuple[str, ...]:
-    """A migration has a record of its own; a failure is kept apart and, unless recurring, is the last operation too."""
+    """Return the IDs of the records that a result is written to.
+
+    A migration has its own record. A failure is stored separately and, unless the operation is recurring, also as the
+    last operation.
+    """
     plain = _plain_id(resource, operation, interval_ms)
     if not failed or operation in _MIGRATIONS:
         return (plain,)
@@ -375,7 +409,7 @@ def _record_ids(resource: str, operation: str, interval_ms: int, failed: bool) -
 
 
 def _write_operation(resource: Element, identity: str, values: dict[str, str]) -> bool:
-    """A record is replaced as a whole: nothing of the former operation stays behind."""
+    """Write a record, replacing all attributes of an existing one. Return whether anything changed."""
     found = _operation_by_id(resource, id=identity)
     record = found[0] if found else etree.SubElement(resource, "lrm_rsc_op")
     wanted = {"id": identity, **values}
@@ -408,13 +442,13 @@ def _resources(state: Element, node: str) -> Element:
     lrm = state.find("lrm")
     if lrm is None:
         lrm = etree.Element("lrm", id=state.get("id", node))
-        state.insert(0, lrm)  # before the transient attributes
+        state.insert(0, lrm)  # It comes before the transient attributes.
     resources = lrm.find("lrm_resources")
     return etree.SubElement(lrm, "lrm_resources") if resources is None else resources
 
 
 def put_history(cib: Cib, node: str, history: Element) -> Element:
-    """Take in what a node's history had of a resource, an `lrm_resource`, in place of what it has."""
+    """Replace a node's history of a resource with `history`, an `lrm_resource`."""
     state, _ = _node_state(cib, node)
     former = _resource_in(cib, state, node, history.get("id", ""))
     if former is not None:
@@ -424,13 +458,15 @@ def put_history(cib: Cib, node: str, history: Element) -> Element:
 
 
 def find_history(cib: Cib, node: str, id: str) -> Element | None:
-    """What the node's history has of a resource, an `lrm_resource`."""
+    """Return a node's history of a resource, an `lrm_resource`, or None."""
     state = find_node_state(cib, node)
     return None if state is None else _resource_in(cib, state, node, id)
 
 
 def _resource_in(cib: Cib, state: Element, node: str, id: str) -> Element | None:
-    """Where it was the last time, if it still is there; else by looking through the node's resources."""
+    """Return a node's history of a resource from the cache if that is still valid, or else by searching the node's
+    resources.
+    """
     known = cib.histories.get((node, id))
     if known is not None and known.get("id") == id:
         resources = known.getparent()
@@ -448,7 +484,11 @@ def _resource_in(cib: Cib, state: Element, node: str, id: str) -> Element | None
 
 
 def _is_beside_the_search(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
-    """A recurring monitor of what is looked for: asked for before that, it does not say with which parameters the resource runs."""
+    """Return whether this is a recurring monitor of a sought resource.
+
+    Such a monitor was requested before the history was cleared, and does not show with which parameters the resource
+    runs.
+    """
     history = find_history(cib, operation.node, operation.resource) if operation.interval_ms else None
     return history is not None and is_sought(history)
 
@@ -466,7 +506,9 @@ def _forget_recurring(cib: Cib, node: str, resource: str, operation: str, interv
 
 
 def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
-    """A refused operation leaves no failure; with its pending record gone the resource's state is unknown, and it is looked for."""
+    """Drop the pending record of a refused operation. That is no failure, but the resource's state is then unknown, so
+    it is probed.
+    """
     element = find_history(cib, node, resource)
     if element is None:
         return False
@@ -478,7 +520,7 @@ def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
 
 
 def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
-    """What ends a resource's monitors ends those that have not answered yet, too: nobody will."""
+    """Drop the records of a resource's pending monitors. Once its monitors are stopped, these will never get a result."""
     element = find_history(cib, node, resource)
     for record in list(element) if element is not None else ():
         if record.get("op-status") == str(PENDING) and record.get("interval", "0") != "0":
@@ -493,7 +535,7 @@ def _drop_pending(resource: Element, identity: str) -> bool:
 
 
 def knows_failure(cib: Cib, result: ActionResult) -> bool:
-    """Whether this is the failure of a recurring operation that is recorded already, told in other words."""
+    """Return whether this failure of a recurring operation is already recorded, and differs only in its message."""
     resource = find_history(cib, result.node, result.resource) if result.interval_ms else None
     found = [] if resource is None else _operation_by_id(resource, id=f"{result.resource}_last_failure_0")
     magic = f"{result.status}:{result.rc};{xml_text(result.key)}"
@@ -501,14 +543,17 @@ def knows_failure(cib: Cib, result: ActionResult) -> bool:
 
 
 def count_failure(cib: Cib, result: ActionResult) -> bool:
-    """Raise the fail count of an operation that failed, as Pacemaker's controller does: recurring operations, promote
-    and demote by one; a start by one, or to INFINITY when start-failure-is-fatal; a stop to INFINITY. Probes,
-    migrations and reloads do not count, nor does what has on-fail=ignore."""
+    """Increment the fail count of a failed operation, as Pacemaker's controller does.
+
+    Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
+    stop sets INFINITY. Probes, migrations, reloads and operations with on-fail=ignore do not count.
+    """
     if result.rc == RC_REFUSED or not has_failed(effective_rc(result.rc), result.status, result.key):
         return False
     fatal = False
     if result.operation == "start" and not result.interval_ms:
-        fatal = options_at(cib, result.changed_at).start_failure_is_fatal  # at its time: the same for every replica
+        # Evaluated at the result's time, so every replica agrees.
+        fatal = options_at(cib, result.changed_at).start_failure_is_fatal
     elif result.operation == "stop":
         fatal = True
     elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
@@ -519,7 +564,7 @@ def count_failure(cib: Cib, result: ActionResult) -> bool:
     count = INFINITY if fatal else _score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
     at = str(
         (result.started_at or result.changed_at) + result.execution_ms // 1000
-    )  # it is as old as the operation's end
+    )  # The failure dates from the end of the operation.
     changed = set_attribute(cib, result.node, f"fail-count-{suffix}", _score_text(count))
     return set_attribute(cib, result.node, f"last-failure-{suffix}", at) or changed
 
@@ -544,7 +589,7 @@ def _score_text(score: int) -> str:
 
 
 def _on_fail(cib: Cib, result: ActionResult) -> str | None:
-    """on-fail as configured for this operation (own, template's, else the operations' default)."""
+    """Return the configured on-fail of an operation: its own, or else its template's, or else the operation default."""
     primitive = _configured(cib, result.resource)
     while primitive is not None:
         for operation in primitive.iterfind("operations/op"):
@@ -581,7 +626,7 @@ def get_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attr
 
 
 def attributes(cib: Cib, node: str, set_type: str = "instance_attributes") -> dict[str, str]:
-    """A node's transient attributes, in the order of the document."""
+    """Return a node's transient attributes, in document order."""
     state = find_node_state(cib, node)
     sets = _sets_by_tag(state, set=set_type) if state is not None else []
     return {pair.get("name", ""): pair.get("value", "") for part in sets for pair in part.iterchildren("nvpair")}
@@ -595,7 +640,7 @@ def set_attribute(
     set_type: str = "instance_attributes",
     set_id: str | None = None,
 ) -> bool:
-    """Set a transient attribute, or delete it (None). `set_type`: instance_attributes or utilization."""
+    """Set a transient attribute, or delete it if `value` is None. `set_type` is instance_attributes or utilization."""
     if value is None:
         state = find_node_state(cib, node)
         return state is not None and _delete_pairs(state, set_type, lambda other: other == name)
@@ -612,7 +657,7 @@ def set_attribute(
 
 
 def delete_attributes(cib: Cib, node: str, pattern: str, set_type: str = "instance_attributes") -> bool:
-    """Delete the attributes whose names match a regular expression anywhere. A malformed one matches nothing."""
+    """Delete the attributes whose names match a regular expression anywhere. A malformed expression matches nothing."""
     try:
         expression = compiled(pattern)
     except PatternError:
@@ -634,7 +679,7 @@ def _attribute_set(state: Element, set_type: str, set_id: str | None) -> Element
 
 
 def _sanitized(id: str) -> str:
-    """An id made fit for XML as Pacemaker does it: characters that no XML id may have become a dot."""
+    """Make an ID valid for XML as Pacemaker does, by replacing forbidden characters with dots."""
     return xml_text(id).replace(":", ".").replace("#", ".")
 
 

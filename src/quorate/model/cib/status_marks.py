@@ -1,5 +1,7 @@
-"""The marks that quorate adds to Pacemaker's status section: what is under way, was never seen or is
-sought, and why an operation failed.
+"""The marks that quorate adds to Pacemaker's status section.
+
+They show that an operation is pending, that a resource was never seen running on a node, that a resource is *sought*
+(it may run on a node and must be probed), and why an operation failed.
 """
 
 from __future__ import annotations
@@ -12,44 +14,52 @@ from quorate.model.words import readable
 
 from .document import Element
 
-# How the status section marks an operation that its own cluster has asked for and that has not ended.
-# Pacemaker writes such entries, too, but from an executor that may have lost them; ours stands in the log and has exactly one end. The
-# scheduler counts on that, so it must be able to tell them apart.
+# The mark of a pending operation that this cluster has requested. Pacemaker writes pending records too, but its
+# executor may have lost them, whereas quorate's are in the replicated log and end exactly once. The scheduler relies on
+# that, so it must be able to tell them apart.
 
-ORIGIN = "quorate"  # the value of crm-debug-origin, which is free text for people in Pacemaker's format
+ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text in Pacemaker's format.
 
 
-# What was never seen to run on a node: the probe after its boot failed, and perhaps the stop after that.
-# An agent may need something that starts later than the cluster: a daemon, a mount. That it fails is then no reason to think that the
-# resource runs there, least of all while it runs on another node. The records of such a probe and such a stop say so. They can, because
-# the node's state says that the log has all that the cluster has done there since the node's boot (`FOLLOWED`).
-# Who writes it: `core/replication/unseen`. What follows from it: `core/scheduler/facts/unseen`.
+# The marks of a resource that was never seen running on a node: the probe after the node's boot failed, and perhaps the
+# following stop too. An agent may need something that starts later than the cluster, such as a daemon or a mount. Its
+# failure is then no reason to think that the resource runs there, least of all while it runs on another node. The
+# records of such a probe and stop are marked. That is safe because the node's state shows that the log has everything
+# the cluster has done there since the node booted (`FOLLOWED`). `core/replication/unseen` writes the marks, and
+# `core/scheduler/facts/unseen` interprets them.
 
-FOLLOWED = "followed-since-boot"  # attribute of a node_state
-UNSEEN = "never-seen"  # attribute of a record
+FOLLOWED = "followed-since-boot"  # An attribute of a node_state.
+UNSEEN = "never-seen"  # An attribute of an operation record.
 RESTING = (
-    "never-seen-before"  # in its place while a member of an earlier release is here: only the scheduler goes by it
+    # Replaces UNSEEN while a member of an earlier release is present; only the scheduler uses it.
+    "never-seen-before"
 )
 ASKED, ASKED_AT = (
     "asked-again",
     "asked-at",
-)  # of the same: how often since its stop has failed; when last, in seconds of the DC's clock
+    # Attributes of the same record: how often the node was asked again since its stop failed, and when last, in seconds of
+    # the DC's clock.
+)
 ENDS_DOUBT = (
-    "ends_doubt"  # meta attribute of a stop or a probe whose success ends the doubt: a new plan is made after it
+    # A meta attribute of a stop or probe whose success ends the doubt. A new transition is computed after it.
+    "ends_doubt"
 )
 HERE, ELSEWHERE = (
     "here",
     "served-elsewhere",
-)  # its values; the second: while the node was asked to stop it, another one served with it
+    # The values of UNSEEN. ELSEWHERE means that another node was running the resource while this node was asked to stop it.
+)
 
 
 def mark_of(record: Element) -> str | None:
-    """The record's mark that the resource was never seen, whether the log goes by it or not."""
+    """Return a record's never-seen mark, in either of its two attributes."""
     return record.get(UNSEEN) or record.get(RESTING)
 
 
 def never_seen(history: Element) -> bool:
-    """Whether all that is known of the resource there is that its agent failed. `history`: an `lrm_resource`."""
+    """Return whether all that is known of a resource on a node is that its agent failed. `history` is an
+    `lrm_resource`.
+    """
     return len(history) > 0 and all(UNSEEN in record.attrib for record in history.iterchildren("lrm_rsc_op"))
 
 
@@ -57,19 +67,21 @@ def served_elsewhere(history: Element) -> bool:
     return never_seen(history) and any(record.get(UNSEEN) == ELSEWHERE for record in history.iterchildren("lrm_rsc_op"))
 
 
-# What has been forgotten of a resource on a node, although it may run there.
-# What is configured is looked for wherever nothing is known of it. What was deleted or renamed while it ran is looked for by nobody, and
-# the record that is taken away may have been the last word of it. So its history stays as an empty `lrm_resource` with a mark, until the
-# next operation of the resource there is recorded. The scheduler has it looked for as what it was when it ran
+# The mark of a resource whose history on a node was cleared although it may run there. A configured resource is probed
+# wherever it has no history. But one that was deleted or renamed while running would not be probed, and the removed
+# record may have been the last trace of it. So its history stays as an empty `lrm_resource` with a mark, until its next
+# operation there is recorded. The scheduler probes it with the agent that it had when it ran
 # (`core/scheduler/actions/probes`).
 
-SOUGHT = "sought"  # attribute of an `lrm_resource`: it may run there, and nothing else is known
+SOUGHT = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
 _WHAT_IT_IS = frozenset({"id", "class", "provider", "type", "container"})
 
 
 def seek(resource: Element) -> None:
-    """Mark a resource as sought on a node, and forget everything else of it; what was never seen there is forgotten whole. `resource`: an
-    `lrm_resource`."""
+    """Mark a resource as sought on a node, and clear the rest of its history. `resource` is an `lrm_resource`.
+
+    A resource that was never seen there is removed entirely.
+    """
     parent = resource.getparent()
     if never_seen(resource) and parent is not None:
         parent.remove(resource)
@@ -86,17 +98,17 @@ def is_sought(resource: Element) -> bool:
 
 
 def note_record(resource: Element) -> None:
-    """End the search for a resource, because something is recorded of it: that tells more."""
+    """Remove the sought mark of a resource, because an operation is being recorded for it."""
     if SOUGHT in resource.attrib:
         del resource.attrib[SOUGHT]
 
 
-# Why an operation has failed, in its record in the status section: Pacemaker's `exit-reason` in English, and beside it the same with its
-# code, so that it can be told in other languages.
-# What an agent has written itself has no code. Nor has what members of earlier releases, or Pacemaker, have written.
+# Why an operation failed, as stored in its record. Pacemaker's `exit-reason` has the English text. A second attribute
+# has the same message with its code, so that it can be shown in other languages. Text that an agent wrote has no code,
+# nor has text from earlier releases or from Pacemaker.
 
 REASON = "exit-reason"
-SAID = "exit-reason-said"  # a `Sentence` as JSON
+SAID = "exit-reason-said"  # The localized message (a `Sentence`) as JSON.
 
 _decoder: msgspec.json.Decoder[Sentence] = msgspec.json.Decoder(Sentence)
 
@@ -106,7 +118,9 @@ def said_attribute(said: Sentence | msgspec.UnsetType) -> dict[str, str]:
 
 
 def exit_reason(record: Element) -> Said:
-    """Why the operation of an `lrm_rsc_op` failed: as a sentence, or as its text where the sentence cannot be read."""
+    """Return why the operation of an `lrm_rsc_op` failed: as a localized message, or as plain text if that cannot be
+    decoded.
+    """
     text, said = record.get(REASON) or "", record.get(SAID)
     if not text or said is None:
         return text

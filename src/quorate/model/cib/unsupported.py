@@ -1,6 +1,7 @@
-"""What a configuration may say and this software cannot do: services inside bundles of rkt, and the DLM.
+"""Detect valid Pacemaker configuration that quorate does not support: resources inside rkt bundles, and the DLM.
 
-rkt is not developed any more; what is stored of it stays and rests. What is stored of the DLM is run.
+rkt is no longer developed; such resources that are already stored stay in the configuration, but are not run. Stored
+DLM resources are run.
 """
 
 from __future__ import annotations
@@ -12,20 +13,24 @@ from quorate.model.values import is_true
 
 from .document import Cib, CibError, Element, parse_fragment
 
-DAEMONS = ("controld", "o2cb", "clvm")  # agents that cannot work without it; the others can
+# Agents that cannot work without the DLM. The agents in `dlm_users` can.
+DAEMONS = ("controld", "o2cb", "clvm")
 _RAID_SETS = ("Raid1", "mdraid")
 _MARKS = (b"rkt", *(name.encode() for name in DAEMONS))
 
 
 def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
-    """Why a change must not bring this in, in one sentence that says what to do, and whether it would rest if it were stored. None
-    when it may. What the configuration has already is no news."""
+    """Return why a change must not add this XML, and whether the resource would stay inactive if it were stored anyway.
+
+    The message includes the remedy. Return None if the change is allowed. Resources that the configuration already has
+    are tolerated.
+    """
     if xml is None or not any(mark in xml for mark in _MARKS):
         return None
     try:
         top = parse_fragment(xml)
     except CibError:
-        return None  # who applies it says what is wrong with it
+        return None  # The code that applies the change reports the error.
     known = {id for id, _ in (*_found(cib.configuration), *dlm_daemons(cib.configuration))}
     found = [*((id, what, True) for id, what in _found(top)), *((id, what, False) for id, what in dlm_daemons(top))]
     return next(
@@ -34,7 +39,7 @@ def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
 
 
 def unsupported(cib: Cib) -> tuple[tuple[str, Sentence], ...]:
-    """(id, what is wrong) of each that the configuration has, and that rests."""
+    """Return (ID, problem) for each configured resource that is not run because it is unsupported."""
     return tuple(dict.fromkeys(_found(cib.configuration)))
 
 
@@ -45,21 +50,25 @@ def _found(top: Element) -> Iterator[tuple[str, Sentence]]:
             yield primitive.get("id") or "", say("configuration.in-bundle")
 
 
-# Resources that are the kernel's distributed lock manager (DLM), or need it. It does not work with quorate (docs/compatibility.md).
-# dlm_controld needs Corosync, and has a lost node fenced through a socket of Pacemaker's fencer. Without an answer there, its locks wait
-# for ever, and so does each file system that uses them, on all nodes.
+# Resources that are the kernel's distributed lock manager (DLM), or need it. It does not work with quorate
+# (docs/compatibility.md). dlm_controld needs Corosync, and requests the fencing of a lost node through a socket of
+# Pacemaker's fencer. Without an answer there, its locks block for ever on all nodes, and so does every file system that
+# uses them.
 
 
 def dlm_daemons(top: Element) -> Iterator[tuple[str, Sentence]]:
-    """(id, what to say) of the resources that run it, or a daemon on top of it. `top`: a resource, or anything above."""
+    """Yield (ID, message) for the resources that run the DLM or a daemon on top of it. `top` is a resource or any
+    ancestor.
+    """
     for resource in top.iter("primitive", "template"):
         if resource.get("class") == "ocf" and resource.get("type") in DAEMONS:
             yield resource.get("id", ""), say("configuration.dlm", agent=resource.get("type", ""))
 
 
 def dlm_users(top: Element) -> Iterator[tuple[str, Sentence]]:
-    """(id, what to say) of the resources that need the DLM as a rule. Each can be set up in a way that does not, and the configuration does
-    not tell."""
+    """Yield (ID, message) for the resources that usually need the DLM. Each can be set up without it, which the
+    configuration does not show.
+    """
     for resource in top.iter("primitive", "template"):
         if resource.get("class") == "ocf" and (what := _need(resource)):
             yield resource.get("id", ""), say("configuration.needs-dlm", what=what)
@@ -70,7 +79,7 @@ def dlm_resources(top: Element) -> list[tuple[str, Sentence]]:
 
 
 def _need(resource: Element) -> str:
-    """The word of the configuration by which it shows; "" for none."""
+    """Return the setting that shows that a resource needs the DLM, or "" if there is none."""
     agent = resource.get("type", "")
     given = {pair.get("name"): pair.get("value", "") for pair in resource.iterfind("instance_attributes/nvpair")}
     if (

@@ -1,8 +1,9 @@
-"""An update in the CIB: its state, and its marks for the scheduler (docs/decisions/0410).
+"""The state of a rolling update in the CIB, and its marks for the scheduler (docs/decisions/0410).
 
-The state stands in a set of the cluster's own, which nobody reads or replaces (`core/replication/guard`). Beside it stand the marks: the
-node that is emptied, and the services that prefer a patched node. Readers of the CIB find the same marks on the nodes' `node_state`, so
-that their scheduler decides as the cluster's does. A mark is not `standby`, which is the user's.
+The state is in a property set of the cluster's own, which clients cannot read or replace (`core/replication/guard`).
+The same set holds the marks: the node that is being drained, and the services that prefer an updated node. Clients that
+read the CIB find the same marks on each `node_state`, so that their scheduler decides as the cluster's does. The marks
+are separate from `standby`, which belongs to the user.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ from quorate.model.update import Updates
 from .document import Cib, Element
 
 SET = "quorate-update"
-PLACE = "quorate-update"  # the name of the preference, where the scheduler explains
-SCORE = 500_000  # more than stickiness and preferences as a rule, less than INFINITY: what must stay stays
+PLACE = "quorate-update"  # The name of the preference in the scheduler's explanations.
+# Usually more than stickiness and preferences, but less than INFINITY, so that mandatory constraints still win.
+SCORE = 500_000
 _EMPTIED, _PREFERRED = "update-emptied", "update-preferred"
 _NOTHING = Updates()
 
 
 def holder(updates: Updates | None) -> bytes:
-    """The set as a change has it; None: for deleting it."""
+    """Return the XML of the property set for a CIB change. If `updates` is None, return the XML for deleting the set."""
     made = etree.Element("cluster_property_set", id=SET)
     if updates is not None:
         run = updates.run
@@ -41,7 +43,7 @@ def holder(updates: Updates | None) -> bytes:
 
 
 def proposed(xml: bytes | None) -> Updates | None:
-    """The state that a change brings, if it is one. Raises msgspec.MsgspecError."""
+    """Return the update state that a CIB change contains, or None. Raises msgspec.MsgspecError."""
     if not xml or SET.encode() not in xml:
         return None
     text = _value(etree.fromstring(xml), SET)
@@ -49,7 +51,9 @@ def proposed(xml: bytes | None) -> Updates | None:
 
 
 def updates_in(cib: Cib) -> Updates | None:
-    """The state of updates that the CIB holds; None if a later release has written it. Read once for each state of the configuration."""
+    """Return the update state in the CIB, or None if a later release wrote it. The result is cached until the
+    configuration changes.
+    """
     known = cib.derived.get(SET)
     if known is None or known[0] != cib.configuration_changes:
         known = cib.derived[SET] = (cib.configuration_changes, _read(_value(cib.section("crm_config"), SET)))
@@ -72,13 +76,15 @@ def _value(options: Element | None, name: str) -> str:
 
 
 def emptied(root: Element) -> str:
-    """The node that takes no services; "" for none. `root`: of the cluster's own document, or of one that a reader was given."""
+    """Return the node that must not run services, or "". `root` may be that of the cluster's own document or of a
+    client's copy.
+    """
     told = (state.get("uname", "") for state in root.iterfind(f"status/node_state[@{_EMPTIED}]"))
     return _value(root.find("configuration/crm_config"), _EMPTIED) or next(told, "")
 
 
 def preferred(root: Element) -> list[tuple[str, str]]:
-    """(service, node) for each node that an update prefers for a service, from either kind of document."""
+    """Return (service, node) for each node that an update prefers for a service, from either kind of document."""
     own = [pair.partition("=")[::2] for pair in _value(root.find("configuration/crm_config"), _PREFERRED).split()]
     states = root.iterfind(f"status/node_state[@{_PREFERRED}]")
     return own or [
@@ -88,7 +94,7 @@ def preferred(root: Element) -> list[tuple[str, str]]:
 
 @contextmanager
 def marks_shown(cib: Cib) -> Iterator[None]:
-    """Show the marks of an update on the `node_state` of their nodes, as long as the context lasts."""
+    """Put the marks of an update on the `node_state` of their nodes for the duration of the block."""
     options = cib.section("crm_config")
     if not _value(options, _EMPTIED) and not _value(options, _PREFERRED):
         yield

@@ -1,1 +1,3 @@
-"""What an engine says to its neighbours, to its manager and to programs."""
+"""The messages that the engine (the membership and messaging layer) exchanges with other engines, its manager, and
+applications.
+"""

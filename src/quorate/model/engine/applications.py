@@ -1,10 +1,10 @@
-"""Named groups of applications: what travels on the engine's local socket, and inside the agreed order of messages.
+"""The messages of named application groups (like Corosync's CPG), on the engine's local socket and between the nodes.
 
-Decided here: the values and their form. Who is in a group and what is delivered when decides `core/groups`; the public
-interface for programs is `quorate.group`.
+This module defines only the messages and their encoding. `core/groups` decides who is in a group and what is delivered
+when, and `quorate.group` is the public interface for programs.
 
-An application's messages ride in the same order as the manager's. Theirs begin with two bytes with which no message of
-the manager begins (0xC1 is unused in msgpack); should one do so nevertheless it is wrapped.
+Application messages share the agreed order with the manager's messages. They begin with two bytes (`ENVELOPE`) with
+which no message of the manager begins, because 0xC1 is unused in msgpack. If one does anyway, it is wrapped.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ from quorate.model.decoding import decoded
 
 MESSAGE_BYTES_MAX: Final = 64 * 1024
 NAME_CHARACTERS_MAX: Final = 64
-RESERVED: Final = "quorate."  # groups of the program itself; root's
+RESERVED: Final = "quorate."  # The prefix of quorate's own groups, which only root may join.
 ENVELOPE: Final = b"\xc1G"
 
-GroupViewId = tuple[int, int, int, int]  # the engine's view (counter, coordinator, minor), and a count of changes in it
+# The engine's membership view (counter, coordinator, minor), and a count of the group's changes within it.
+GroupViewId = tuple[int, int, int, int]
 
 
 def is_reserved(name: str) -> bool:
@@ -28,48 +29,53 @@ def is_reserved(name: str) -> bool:
 
 
 class GroupJoin(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
-    """A program's first request: join this group. One connection is one member of one group; one member for each node and group."""
+    """A program's first request, which joins a group. A connection is one member of one group, and a group has one
+    member per node.
+    """
 
     name: str
 
 
 class GroupSend(msgspec.Struct, frozen=True, kw_only=True, tag="group-send"):
-    """A message to all members, the sender included. `token` comes back with the message's fate; at most MESSAGE_BYTES_MAX."""
+    """A request to send a message to all members, including the sender."""
 
-    token: int
-    payload: bytes
+    token: int  # Returned with the delivery or the loss of the message.
+    payload: bytes  # At most MESSAGE_BYTES_MAX.
 
 
 GroupRequest = Union[GroupJoin, GroupSend]
 
 
 class GroupView(msgspec.Struct, frozen=True, kw_only=True, tag="group-view"):
-    """The members of a group. Members are nodes, by name and sorted. `together`: those which came here with this node from its previous
-    view and received the same messages there (on joining: this node alone). `node` is this one."""
+    """The membership of a group."""
 
     id: GroupViewId
-    node: str
-    members: tuple[str, ...]
+    node: str  # The local node.
+    members: tuple[str, ...]  # The sorted names of the member nodes.
+    # The members that came from this node's previous view and received the same messages there. On joining, it is this
+    # node alone.
     together: tuple[str, ...]
 
 
 class GroupMessage(msgspec.Struct, frozen=True, kw_only=True, tag="group-message"):
-    """A message that is delivered to a member. `token` is that of the sender's own GroupSend on its own node, else None."""
+    """A message that is delivered to a member."""
 
     sender: str
     payload: bytes
-    token: int | None = None
+    token: int | None = None  # The token of the GroupSend on the sender's own node, else None.
 
 
 class GroupLost(msgspec.Struct, frozen=True, kw_only=True, tag="group-lost"):
-    """The fate of a message that was lost. Whether the others received the message is unknown."""
+    """Reports that a sent message was lost. It is unknown whether the other members received it."""
 
     token: int
     cause: str
 
 
 class GroupEnded(msgspec.Struct, frozen=True, kw_only=True, tag="group-ended"):
-    """The last event: why this program is no member any more (or was never). The connection closes."""
+    """The last event, which says why this program is no longer a member, or never became one. The connection then
+    closes.
+    """
 
     cause: str
 
@@ -78,21 +84,23 @@ GroupEvent = Union[GroupView, GroupMessage, GroupLost, GroupEnded]
 
 
 class _Enveloped(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The base class of the messages between engines, which are sent with the prefix `ENVELOPE`."""
+
     pass
 
 
-Settlement = tuple[int, int, int]  # the engine's view in which all told all who their members are
+Settlement = tuple[int, int, int]  # The ID of the engine's view in which all nodes exchanged their rosters.
 
 
 class Roster(_Enveloped, frozen=True, array_like=True, gc=False, tag=1):
-    """All members on the sender's node, (group, member), told at the beginning of the engine's view `settlement`."""
+    """All (group, member) pairs on the sender's node. It is sent at the beginning of the engine's view `settlement`."""
 
     settlement: Settlement
     members: tuple[tuple[str, int], ...]
 
 
 class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
-    """A member has joined a group. Like all messages below, it is void in another settlement."""
+    """A member has joined a group. Like the two messages below, it is ignored in any other `settlement`."""
 
     settlement: Settlement
     group: str
@@ -100,12 +108,16 @@ class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
 
 
 class Left(_Enveloped, frozen=True, array_like=True, gc=False, tag=3):
+    """A member has left a group."""
+
     settlement: Settlement
     group: str
     member: int
 
 
 class Said(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
+    """A message that a member has sent to its group."""
+
     settlement: Settlement
     group: str
     member: int
@@ -113,7 +125,7 @@ class Said(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
 
 
 class Wrapped(_Enveloped, frozen=True, array_like=True, gc=False, tag=5):
-    """A message of the manager that begins as an envelope does."""
+    """A message of the manager that happens to begin with `ENVELOPE`."""
 
     payload: bytes
 

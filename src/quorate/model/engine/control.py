@@ -1,5 +1,7 @@
-"""What an operator may ask an engine on its local socket (root and the engine's own user): the state of its keys, and to
-read the key file again."""
+"""Operator requests on the engine's local socket: query the state of its keys, and reload the key file.
+
+Only root and the engine's own user may send them. Keys are identified by their epoch number.
+"""
 
 from __future__ import annotations
 
@@ -11,35 +13,35 @@ from quorate.model.decoding import decoded
 
 
 class KeysAsked(msgspec.Struct, frozen=True, kw_only=True, tag="keys-asked"):
+    """A request for the `KeyStatus`."""
+
     pass
 
 
 class KeysReload(msgspec.Struct, frozen=True, kw_only=True, tag="keys-reload"):
-    """Read the key file again; what cannot be used leaves the running keys in use."""
+    """A request to reload the key file. If the file is unusable, the current keys stay in use."""
 
 
 ControlRequest = Union[KeysAsked, KeysReload]
 
 
 class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
-    """What an engine knows of a peer's keys. `sends`: the epoch it seals with (0: not heard since this engine started). `holds`: the newest
-    epoch that it has been seen to have. `is_heard`: it is up."""
+    """What an engine knows about a peer's keys."""
 
     peer: str
-    sends: int
-    holds: int
-    is_heard: bool
+    sends: int  # The epoch that the peer encrypts with; 0 if it has not been heard since this engine started.
+    holds: int  # The newest epoch that the peer is known to have.
+    is_heard: bool  # The peer is up.
 
 
 class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
-    """The keys that an engine uses. `accepts`: newest first; `leaving`: those of them that are not in the key file any more. `problem`: why
-    a reload was refused; empty if it was not."""
+    """The keys that an engine uses."""
 
-    sends: int
-    accepts: tuple[int, ...]
+    sends: int  # The epoch that it encrypts with.
+    accepts: tuple[int, ...]  # The epochs that it accepts, newest first.
     peers: tuple[PeerKeys, ...]
-    problem: str = ""
-    leaving: tuple[int, ...] = ()
+    problem: str = ""  # Why a reload was refused; empty if it was not.
+    leaving: tuple[int, ...] = ()  # The accepted epochs that are no longer in the key file.
 
 
 class Unsupported(msgspec.Struct, frozen=True, kw_only=True, tag="unsupported"):

@@ -1,20 +1,22 @@
-"""The interface of an engine: what a group layer tells the manager and what the manager asks of it.
+"""The interface between the manager and an engine, which is the layer that provides membership and ordered messaging.
 
-Engines (the embedded `heartbeat`, Corosync later) speak exactly these values; the daemon carries them over a local
-socket (`encode`/`decode`), the simulator hands them over directly. The contract, tested by one suite for all engines:
+Every engine (the embedded `heartbeat`, or Corosync) uses exactly these values. The daemon carries them over a local
+socket (`encode`, `decode_event`, `decode_request`), and the simulator passes them directly. A *view* is one agreed
+membership. The contract, tested by one suite for all engines:
 
 * `ViewChanged` ids grow at each node; every view contains the node itself; one id has one content.
-* `Delivered` messages come in one agreed order; a message is delivered in the view in which its sender was a member, at
-  most once, first-in first-out for each sender. Members that go together from one view to the next (`transitional`)
-  have delivered the same messages in the former.
+* `Delivered` messages come in one agreed order. A message is delivered in the view in which its sender was a member, at
+  most once, and first-in first-out for each sender. Members that go together from one view to the next (`transitional`)
+  have delivered the same messages in the earlier one.
 * `members` are the nodes whose manager has joined; only they receive `Delivered`. A manager's joining and leaving takes
   its place in the agreed order, as a `ViewChanged` with the next `minor`.
 * Each `Submit` ends in exactly one of: `Delivered` to the submitter (with its token) or `SubmissionLost`. Submissions
-  are never refused below the bound given by the last `FlowControl`; above it they are answered by `SubmissionLost`
-  with cause "overflow".
+  are never refused below the bound given by the last `FlowControl`; above it they are answered by `SubmissionLost` with
+  cause "overflow".
 * A message is at most `MESSAGE_BYTES_MAX`; a longer one is the submitter's error.
-* Each `Reconfigure` ends in a `Reconfigured`, unless a newer one overtakes it. It ends no view by itself: only nodes that are
-  added or removed change it, as if they came or went. Nodes may be told at different moments and in any order.
+* Each `Reconfigure` ends in a `Reconfigured`, unless a newer one supersedes it. It does not end a view by itself: only
+  nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at different
+  times and in any order.
 """
 
 from __future__ import annotations
@@ -28,23 +30,19 @@ from quorate.model.ids import SECOND, NodeId, ViewId
 from quorate.model.settings.agreed import Agreed
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
-DIAGNOSIS_GAP_NS = 10 * SECOND  # between two of a kind
-MTU_RESTORED = "mtu-restored"  # the code of the one Diagnosis that is good news
+DIAGNOSIS_GAP_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
+MTU_RESTORED = "mtu-restored"  # The code of the only Diagnosis that is good news.
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
-    """One group view as seen by one node. All tuples are sorted by node id.
-
-    `nodes`: up, by heartbeats heard both ways. `members`: of these, whose manager has joined. `transitional`: of
-    `members`, those which came with this node from its previous view and delivered the same messages there. `vetoed`:
-    the engine has a quorum of its own (Corosync's) which says no; its yes counts for nothing.
-    """
+    """One membership view as seen by one node. All tuples are sorted by node ID."""
 
     id: ViewId
-    nodes: tuple[NodeId, ...]
-    members: tuple[NodeId, ...]
+    nodes: tuple[NodeId, ...]  # The nodes that are up, meaning that heartbeats are heard in both directions.
+    members: tuple[NodeId, ...]  # Those of `nodes` whose manager has joined.
+    # Those of `members` that came from this node's previous view and delivered the same messages there.
     transitional: tuple[NodeId, ...]
-    vetoed: bool = False
+    vetoed: bool = False  # The engine's own quorum (Corosync's) says no. Its yes counts for nothing.
 
 
 class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):
@@ -52,7 +50,7 @@ class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):
 
 
 class Delivered(msgspec.Struct, frozen=True, kw_only=True, tag="delivered"):
-    """A message in agreed order. `token` is the submitter's own number when this node sent it, else None."""
+    """A message in agreed order. `token` is the submitter's own number if this node sent it, else None."""
 
     view: ViewId
     sender: NodeId
@@ -61,7 +59,9 @@ class Delivered(msgspec.Struct, frozen=True, kw_only=True, tag="delivered"):
 
 
 class SubmissionLost(msgspec.Struct, frozen=True, kw_only=True, tag="lost"):
-    """The fate of a submission is unknown (view change) or it was not accepted (cause "overflow", "left")."""
+    """The outcome of a submission is unknown (after a view change), or it was not accepted (cause "overflow" or
+    "left").
+    """
 
     token: int
     cause: str
@@ -69,11 +69,11 @@ class SubmissionLost(msgspec.Struct, frozen=True, kw_only=True, tag="lost"):
 
 ENGINE_ENDED = frozenset(
     {"the peer restarted", "the peer said good-bye"}
-)  # causes of a link that is down: the peer's machine lives
+)  # The causes of a link going down that show that the peer's machine is still alive.
 
 
 class LinkChanged(msgspec.Struct, frozen=True, kw_only=True, tag="link"):
-    """A heartbeat path to a peer went up or down: a report, not a membership change."""
+    """A heartbeat path to a peer went up or down. This is a report, not a membership change."""
 
     peer: NodeId
     link: str
@@ -82,13 +82,13 @@ class LinkChanged(msgspec.Struct, frozen=True, kw_only=True, tag="link"):
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True, tag="diagnosis"):
-    """Something about the wire that explains trouble: code and fields, rate limited by the engine.
+    """An observation about the network that explains a problem, as a code with fields. The engine rate-limits these.
 
-    Codes: "wrong-key", "key-epoch", "other-engine", "large-lost" (fields: bytes),
-    "foreign-cluster", "replay", "one-way", "version" (fields: theirs, ours, behind), "undecodable",
-    "duplicate-id", "garbage", "address-mismatch", "paused" (fields: gap_ms), "send-error", "not-open" (fields: cause),
-    "small-mtu" (fields: limit, or bytes if the packets cannot be made small enough). MTU_RESTORED (fields: ended) says that
-    "large-lost" or "small-mtu" no longer holds.
+    Codes: "wrong-key", "key-epoch", "other-engine", "large-lost" (fields: bytes), "foreign-cluster", "replay",
+    "one-way", "version" (fields: theirs, ours, behind), "undecodable", "duplicate-id", "garbage", "address-mismatch",
+    "paused" (fields: gap_ms), "send-error", "not-open" (fields: cause), "small-mtu" (fields: limit, or bytes if the
+    packets cannot be made small enough). MTU_RESTORED (fields: ended) says that "large-lost" or "small-mtu" no longer
+    holds.
     """
 
     code: str
@@ -115,8 +115,7 @@ class LinkStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
-    """Answer to `StatusAsked`: facts for crm_mon and corosync-cfgtool-like output. `epoch`: as in `Reconfigured`; -1: of a
-    release that takes no `Reconfigure` (it would end the connection)."""
+    """The reply to `StatusAsked`, with the facts for crm_mon and for output like that of corosync-cfgtool."""
 
     engine: str
     node: NodeId
@@ -124,34 +123,40 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     view: View | None
     links: tuple[LinkStatus, ...]
     counters: dict[str, int]
+    # As in `Reconfigured`. It is -1 from a release that would close the connection on a `Reconfigure`.
     epoch: int = -1
 
 
 class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
-    """The state of the engine's key: told when it changes, and after `StatusAsked`. `newest`: the newest epoch that is accepted; `sends`:
-    the one that is sent with; `behind`: nodes that are not known to use the newest (none while there is one only)."""
+    """The state of the engine's keys. It is sent when it changes, and after `StatusAsked`."""
 
-    newest: int
-    sends: int
+    newest: int  # The newest key epoch that is accepted.
+    sends: int  # The key epoch that is used for sending.
+    # The nodes that are not known to use the newest epoch; empty while there is only one.
     behind: tuple[NodeId, ...]
 
 
 class Reconfigured(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigured"):
-    """Answer to `Reconfigure`, and again when its `problem` changes. `epoch`: of the agreed settings that the engine works by.
-    `problem`: what of them is not active here and is tried again (a port that cannot be bound), one sentence; "": all is."""
+    """The reply to `Reconfigure`. It is sent again whenever its `problem` changes."""
 
-    epoch: int
+    epoch: int  # The epoch of the agreed settings that the engine uses.
+    # One sentence on a setting that is not active here and is being retried, such as a port that cannot be bound; "" if
+    # all are active.
     problem: str
 
 
 class SettingsHeard(msgspec.Struct, frozen=True, kw_only=True, tag="settings-heard"):
-    """A peer that is in no view with this node works by newer settings. Nothing follows from them but whom the engine may talk to."""
+    """A peer that shares no view with this node uses newer settings. They affect only which nodes the engine may talk
+    to.
+    """
 
     agreed: Agreed
 
 
 class EngineGone(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
-    """The engine itself died (made by the driver). Until a new view comes this node has no right but to stop."""
+    """The engine itself has died; the driver generates this event. Until a new view arrives, this node may only stop
+    resources.
+    """
 
     cause: str
 
@@ -172,17 +177,17 @@ EngineEvent = Union[
 
 
 class Join(msgspec.Struct, frozen=True, kw_only=True, tag="join"):
-    """The manager is ready: become a member. `incarnation` is the manager's random number for this run."""
+    """The manager is ready and becomes a member. `incarnation` is the manager's random number for this run."""
 
     incarnation: int
 
 
 class Leave(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
-    """The manager leaves the group; the node stays up. An engine's goodbye is not a clean departure of the node."""
+    """The manager leaves the group, while the node stays up. An engine's goodbye is not a clean shutdown of the node."""
 
 
 class Submit(msgspec.Struct, frozen=True, kw_only=True, tag="submit"):
-    """Multicast to all members, the sender included. `bulk` traffic yields to the rest."""
+    """Multicast a message to all members, including the sender. `bulk` traffic has lower priority."""
 
     token: int
     payload: bytes
@@ -190,12 +195,16 @@ class Submit(msgspec.Struct, frozen=True, kw_only=True, tag="submit"):
 
 
 class StatusAsked(msgspec.Struct, frozen=True, kw_only=True, tag="status-asked"):
+    """A request for the `EngineStatus`."""
+
     pass
 
 
 class Reconfigure(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigure"):
-    """Work by these settings from now on: nodes, links and times change in place. An older epoch than the present one changes
-    nothing and is answered with the present one."""
+    """Use these settings from now on. Nodes, links and timeouts change in place.
+
+    An epoch older than the current one changes nothing, and is answered with the current one.
+    """
 
     agreed: Agreed
 

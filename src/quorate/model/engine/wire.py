@@ -1,21 +1,22 @@
-"""What the embedded engine puts on the wire: the clear header, the packets, and their codec.
+"""The wire format of the embedded engine: the cleartext header, the packets, and their codec.
 
-Decided here: the layout of the 32-byte header (sent in clear, bound to the body as associated data), the packets as
-values and their msgpack form. Not decided here: sealing (host), replay and admission (core/messaging/replay.py), and
-what a packet does (core/messaging/engine.py).
+This module defines the 32-byte header (sent in clear, and bound to the body as associated data) and the packets with
+their msgpack form. The host does the encryption, core/messaging/replay.py does replay protection and admission, and
+core/messaging/engine.py handles the packets.
 
-A datagram is `header (32 bytes) || AEAD(key, nonce, associated data = header, body = encode(packet))`. The key
-depends on (cluster name, key file, sender, incarnation, key epoch); the nonce on (link, sequence), so a sequence
-number is never used twice on a link in one incarnation. The same sealed bytes may go to several peers.
+A datagram is `header (32 bytes) || AEAD(key, nonce, associated data = header, body = encode(packet))`. The key depends
+on (cluster name, key file, sender, incarnation, key epoch). The nonce depends on (link, sequence), so a sequence number
+is never used twice on a link in one incarnation. The same encrypted bytes may go to several peers.
 
-Versions. A packet is *written* in one version of the protocol, which its header names beside the oldest one that its
-sender speaks; a beat says the newest as well. The header never changes, so a node can tell an authentic packet of a
-version that it does not speak from garbage. `VERSION_OLDEST` to `VERSION_NEWEST` are what this release speaks: a change
-that a node of the release before would not understand raises the newest and leaves the oldest, until all clusters had a
-release to go from one to the other. Within a version packets may grow at the end: what is not known there is ignored.
+Versions. The header names the protocol version in which the packet is written, and the oldest version that its sender
+supports; a heartbeat also gives the newest. The header never changes, so a node can distinguish an authentic packet of
+an unsupported version from garbage. This release supports `VERSION_OLDEST` to `VERSION_NEWEST`. A change that the
+previous release would not understand raises the newest and leaves the oldest, until all clusters have had a release
+that supports both. Within a version, packets may grow at the end; unknown trailing fields are ignored.
 
-A *run* is the low 63 bits of an engine's 128-bit incarnation; packets name runs where a whole incarnation would be
-waste.
+A *view* is one agreed membership, and a *round* is an attempt to agree on the next. A view's *coordinator* numbers all
+messages, which defines their order. A *run* is the low 63 bits of an engine's 128-bit incarnation; packets use it where
+the whole incarnation would waste space.
 """
 
 from __future__ import annotations
@@ -32,18 +33,20 @@ MAGIC: Final = 0x51  # "Q"
 VERSION_OLDEST: Final = 1
 VERSION_NEWEST: Final = 2
 LARGE_BLOCKS_SINCE: Final = (
-    2  # packets of this version may be larger than a frame, and then come in parts (host/engine/parts.py)
+    # From this version on, a packet may be larger than a frame, and is then sent in parts (host/engine/parts.py).
+    2
 )
-PACKET_BYTES_MAX: Final = 8192  # body; control packets of many nodes may exceed an Ethernet frame, IP fragments them
+# The limit for the body. Control packets of many nodes may exceed an Ethernet frame, and IP then fragments them.
+PACKET_BYTES_MAX: Final = 8192
 RUN_MASK: Final = (1 << 63) - 1
 
 _HEADER: Final = struct.Struct(">BBHIBB16s6s")
 HEADER_BYTES: Final = _HEADER.size
-SEAL_BYTES: Final = 16  # the AEAD's tag
+SEAL_BYTES: Final = 16  # The size of the AEAD tag.
 
 
 class HeaderFault(ValueError):
-    """The first bytes are no header of ours; `code` is the Diagnosis code."""
+    """A datagram does not start with a valid header. `code` is the Diagnosis code."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
@@ -51,18 +54,20 @@ class HeaderFault(ValueError):
 
 
 class Header(msgspec.Struct, frozen=True, kw_only=True):
-    """The 32 clear bytes: magic u8, version<<4|oldest u8, cluster u16, source u32, link u8, key epoch u8, incarnation
-    128 bit, sequence u48, big-endian. `version` is that of the body, `oldest` the lowest that the sender speaks (1 to
-    15 both). `link` is the link's configured number."""
+    """The 32 cleartext bytes of a datagram.
+
+    The big-endian layout is: magic u8, version<<4|oldest u8, cluster u16, source u32, link u8, key epoch u8,
+    incarnation 128 bit, sequence u48.
+    """
 
     cluster: int
     source: int
-    link: int
+    link: int  # The link's configured number.
     key_epoch: int
     incarnation: int
     sequence: int
-    version: int = VERSION_OLDEST
-    oldest: int = VERSION_OLDEST
+    version: int = VERSION_OLDEST  # The protocol version of the body, from 1 to 15.
+    oldest: int = VERSION_OLDEST  # The oldest version that the sender supports, from 1 to 15.
 
     def pack(self) -> bytes:
         return _HEADER.pack(
@@ -78,7 +83,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def unpack_header(data: bytes) -> Header:
-    """Read the clear header of a datagram. Raises HeaderFault. Looks at nothing behind the first 32 bytes."""
+    """Parse the cleartext header of a datagram, reading only its first 32 bytes. Raises HeaderFault."""
     if len(data) < HEADER_BYTES:
         raise HeaderFault("garbage", f"{len(data)} bytes are shorter than a header")
     magic, versions, cluster, source, link, key_epoch, incarnation, sequence = _HEADER.unpack_from(data)
@@ -99,7 +104,9 @@ def unpack_header(data: bytes) -> Header:
 
 
 def cluster_tag(name: str) -> int:
-    """16 bits of the cluster's name: tells foreign traffic cheaply. The key derivation binds the whole name."""
+    """Return a 16-bit hash of the cluster's name, which identifies foreign traffic cheaply. The key derivation binds
+    the whole name.
+    """
     return zlib.crc32(name.encode()) & 0xFFFF
 
 
@@ -107,12 +114,12 @@ class _Packet(msgspec.Struct, frozen=True, array_like=True, gc=False):
     pass
 
 
-ViewKey = tuple[int, int]  # (counter, coordinator) of a view or a round; (0, 0) is none
+ViewKey = tuple[int, int]  # The (counter, coordinator) of a view or a round. (0, 0) means none.
 NO_KEY: Final[ViewKey] = (0, 0)
 
 
 class RelayedRow(_Packet, frozen=True, array_like=True, gc=False):
-    """What one node says about itself, handed on by a peer that hears it: whom it hears, and its view."""
+    """The state of one node, relayed by a peer that hears it: its view, and the nodes that it hears."""
 
     node: int
     view: ViewKey
@@ -122,79 +129,81 @@ class RelayedRow(_Packet, frozen=True, array_like=True, gc=False):
 
 
 class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
-    """The heartbeat, one for each link and interval.
+    """The heartbeat, which is sent once per link and interval."""
 
-    `number` counts beats on this link (loss is counted from it). `stamp` is the sender's clock in microseconds;
-    `echoes` are (peer, stamp last heard from it on this link, microseconds since), of a few peers in turn. `hears` are
-    the peers that are up by any link, `hears_here` by this link (None: the same). `alike` are peers heard whose view and
-    hearing equal the sender's (their own node counted in) and that come from no pause (None: all heard); `rows` are the
-    other peers'. `since`: the counter of the view with which the sender's stay with its companions began
-    (conclusion.py); `alike_since` those of `alike` less the sender's (empty: all are the sender's). `counter` is the
-    highest view counter seen. In `view`, the sender has received the order up to `received`; the coordinator also gives
-    `top` (numbered) and `stable` (received by all). `flags`: see FLAG_*, and by which method the link
-    sends. `speaks`: the oldest and the newest version of the protocol that the sender speaks. `padding` makes some beats as large
-    as packets get. `epoch`: of the agreed settings that the sender works by; `token_ms`: the silence after which it takes a peer for
-    lost, as far as its own links go (0 in both: of a release that does not say).
-    """
-
-    number: int
-    stamp: int
+    number: int  # Counts the heartbeats on this link; packet loss is computed from it.
+    stamp: int  # The sender's clock, in microseconds.
     view: ViewKey
-    counter: int
-    flags: int
-    hears: tuple[int, ...]
-    hears_here: tuple[int, ...] | None
+    counter: int  # The highest view counter that the sender has seen.
+    flags: int  # The FLAG_* bits, and the method by which the link sends.
+    hears: tuple[int, ...]  # The peers that are up on any link.
+    hears_here: tuple[int, ...] | None  # The peers that are up on this link; None if the same as `hears`.
+    # The heard peers that have the sender's view, hear the same nodes (counting themselves), and are not returning from
+    # a pause. None means all heard peers.
     alike: tuple[int, ...] | None
-    rows: tuple[RelayedRow, ...]
+    rows: tuple[RelayedRow, ...]  # The state of the other heard peers.
+    # For a few peers in turn: (peer, the last `stamp` heard from it on this link, microseconds since then).
     echoes: tuple[tuple[int, int, int], ...]
-    received: int
-    top: int
-    stable: int
+    received: int  # The sender has received the messages of `view` up to this number.
+    top: int  # From the coordinator: the highest number that it has assigned.
+    stable: int  # From the coordinator: the highest number that all members have received.
+    # The counter of the view since which the sender has been together with its current peers (conclusion.py).
     since: int = 0
+    # The `since` of each node in `alike`, minus the sender's. Empty if all equal the sender's.
     alike_since: tuple[int, ...] = ()
-    speaks: tuple[int, int] = (1, 1)
-    padding: bytes = b""
+    speaks: tuple[int, int] = (1, 1)  # The oldest and the newest protocol version that the sender supports.
+    padding: bytes = b""  # Makes some heartbeats as large as the largest packets.
+    # The epoch of the agreed settings that the sender uses; 0 from a release that does not report it.
     epoch: int = 0
+    # The silence after which the sender considers a peer lost, as far as its own links go; 0 from a release that does
+    # not report it.
     token_ms: int = 0
 
     def is_heard_here(self, node: int) -> bool:
-        """Whether the sender hears the node by this link."""
+        """Return whether the sender hears the node on this link."""
         return node in (self.hears if self.hears_here is None else self.hears_here)
 
     def all_alike(self) -> list[tuple[int, int]]:
-        """(node, since) for each node of `alike`."""
+        """Return (node, since) for each node of `alike`."""
         nodes = self.hears if self.alike is None else self.alike
         return [
             (node, self.since + more) for node, more in zip(nodes, self.alike_since or (0,) * len(nodes), strict=False)
         ]
 
 
-FLAG_STARTING: Final = 1  # this run has no view yet: answer with beats at once
-FLAG_REFORM: Final = 2  # the sender asks for a new round although the members may stay (it was paused, or is stuck)
-FLAG_NARROW: Final = 4  # the sender reaches some member of its view over slow links only
-FLAG_FROZEN: Final = 8  # the sender takes part in a round
-FLAGS_OF_NODE: Final = 15  # the rest of a beat's flags is about its link:
-METHOD_SHIFT: Final = 4  # three bits: 0 not said, else the place in METHODS, from 1
-FLAG_LARGE_LOST: Final = 128  # the sender misses the large beats of some peer on this link
+FLAG_STARTING: Final = 1  # This run has no view yet, so peers should answer with heartbeats at once.
+# The sender requests a new round even if the members stay the same, because it was paused or is stuck.
+FLAG_REFORM: Final = 2
+FLAG_NARROW: Final = 4  # The sender reaches some member of its view only over slow links.
+FLAG_FROZEN: Final = 8  # The sender is taking part in a round.
+FLAGS_OF_NODE: Final = 15  # The mask of the flags above. The remaining bits describe the link.
+METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in METHODS, counted from 1.
+FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
 METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 
 class GoodBye(_Packet, frozen=True, array_like=True, gc=False, tag=2):
-    """The sender's last packet: its run ends in order. Packets of the same run that come later are void."""
+    """The sender's last packet, sent when its run ends cleanly. Later packets of the same run are ignored."""
 
     cause: str
 
 
 class Propose(_Packet, frozen=True, array_like=True, gc=False, tag=3):
-    """First half of a view change: `members` are (node, run). A member freezes its view and answers with State."""
+    """The first half of a view change. A member freezes its view and answers with a `StatePacket`. `members` are (node,
+    run).
+    """
 
     round: ViewKey
     members: tuple[tuple[int, int], ...]
 
 
 class Refuse(_Packet, frozen=True, array_like=True, gc=False, tag=4):
-    """The proposal's round is lower than one promised already, whose counter this is; or its list names a wrong run
-    or a node that this one does not hear, or lacks one that it will not leave after its own pause (`unheard`)."""
+    """The refusal of a proposal.
+
+    Either its round is lower than one that was already promised, whose counter is `counter`. Or its member list names a
+    wrong run or a node that the sender does not hear, or lacks a node that the sender will not abandon after its own
+    pause (`unheard`).
+    """
 
     round: ViewKey
     counter: int
@@ -202,52 +211,50 @@ class Refuse(_Packet, frozen=True, array_like=True, gc=False, tag=4):
 
 
 class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
-    """A member's answer: where it stands in its old view, in which it delivers nothing more until the round ends.
-
-    `received`: it holds or has delivered all numbers up to this. `beyond`: (number, sender, sender's run, last
-    submission completed by that block or 0) held above the first gap. `marks`: (node, run, highest submission ordered
-    up to `received`, view counter of the last change). `manager`: incarnation of the manager joined now (0: none);
-    `manager_before`: of the one that was a member of the old view. `newest`: the newest version that it speaks.
+    """A member's reply to `Propose`, with its position in its old view. It delivers nothing more there until the round
+    ends.
     """
 
     round: ViewKey
     run: int
     view: ViewKey
-    received: int
+    received: int  # It holds or has delivered all blocks up to this number.
+    # The blocks held above the first gap, as (number, sender, sender's run, last submission completed by that block or
+    # 0).
     beyond: tuple[tuple[int, int, int, int], ...]
+    # For each node: (node, run, highest submission ordered up to `received`, view counter of the last change).
     marks: tuple[tuple[int, int, int, int], ...]
-    manager: int
-    manager_before: int
-    newest: int = 1
+    manager: int  # The incarnation of the manager that is joined now; 0 for none.
+    manager_before: int  # The incarnation of the manager that was a member of the old view.
+    newest: int = 1  # The newest protocol version that it supports.
 
 
 class Section(_Packet, frozen=True, array_like=True, gc=False):
-    """Where the members that come from one old view end it. `sources`: (node, received, numbers held beyond)."""
+    """Where the members that come from one old view end that view."""
 
     view: ViewKey
     cut: int
+    # The nodes to fetch missing blocks from, as (node, received, numbers held beyond that).
     sources: tuple[tuple[int, int, tuple[int, ...]], ...]
     transitional: tuple[int, ...]
 
 
 class Install(_Packet, frozen=True, array_like=True, gc=False, tag=6):
-    """Second half: deliver the old view up to its section's cut, then begin the view `round`.
-
-    `members` are (node, run, incarnation of its manager or 0). `version`: in which the packets of the view are written,
-    the newest that all members speak."""
+    """The second half of a view change: deliver the old view up to its section's cut, and then begin the view `round`."""
 
     round: ViewKey
-    members: tuple[tuple[int, int, int], ...]
+    members: tuple[tuple[int, int, int], ...]  # (node, run, incarnation of its manager or 0)
     sections: tuple[Section, ...]
     marks: tuple[tuple[int, int, int, int], ...]
+    # The protocol version of the view's packets, which is the newest that all members support.
     version: int = 1
 
 
 class Block(_Packet, frozen=True, array_like=True, gc=False):
-    """The unit of ordering: what one sender put into one packet.
+    """The unit of ordering: what one sender has put into one packet.
 
-    `kind`: see KIND_*. For KIND_MESSAGES item i is the whole message of submission `start` + i; else there is one
-    item, a fragment of submission `start`, or the manager's incarnation in decimal digits.
+    `kind` is one of KIND_*. For KIND_MESSAGES, item i is the whole message of submission `start` + i. Otherwise there
+    is one item: a fragment of submission `start`, or the manager's incarnation in decimal digits.
     """
 
     sender: int
@@ -269,7 +276,9 @@ KIND_LEAVE: Final = 5
 
 
 class Submitted(_Packet, frozen=True, array_like=True, gc=False, tag=7):
-    """Blocks for the coordinator: those number `first` and following of this sender's stream in this view. Acknowledges `received`."""
+    """Blocks that a member sends to the coordinator, numbered from `first` in its own stream for this view. It also
+    acknowledges `received`.
+    """
 
     view: ViewKey
     first: int
@@ -279,7 +288,7 @@ class Submitted(_Packet, frozen=True, array_like=True, gc=False, tag=7):
 
 
 class Ordered(_Packet, frozen=True, array_like=True, gc=False, tag=8):
-    """Blocks from the coordinator, with their numbers, `first` and following; all members have what is up to `stable`."""
+    """Blocks that the coordinator has ordered, numbered from `first`. All members have the blocks up to `stable`."""
 
     view: ViewKey
     first: int
@@ -289,16 +298,15 @@ class Ordered(_Packet, frozen=True, array_like=True, gc=False, tag=8):
 
 
 class Ack(_Packet, frozen=True, array_like=True, gc=False, tag=9):
-    """An acknowledgement for the coordinator: all was received without a gap up to `received`; `missing` are inclusive ranges to send
-    again."""
+    """An acknowledgement to the coordinator."""
 
     view: ViewKey
-    received: int
-    missing: tuple[tuple[int, int], ...]
+    received: int  # All blocks up to this number were received.
+    missing: tuple[tuple[int, int], ...]  # The inclusive ranges to retransmit.
 
 
 class Top(_Packet, frozen=True, array_like=True, gc=False, tag=10):
-    """The coordinator says where the order stands; a member answers with an Ack."""
+    """The coordinator's report of how far the order has advanced. A member answers with an Ack."""
 
     view: ViewKey
     top: int
@@ -306,14 +314,14 @@ class Top(_Packet, frozen=True, array_like=True, gc=False, tag=10):
 
 
 class Fetch(_Packet, frozen=True, array_like=True, gc=False, tag=11):
-    """A request to a source named by an Install: send these inclusive ranges of the old view."""
+    """A request to a source that an Install names, for these inclusive ranges of the old view."""
 
     view: ViewKey
     ranges: tuple[tuple[int, int], ...]
 
 
 class Filled(_Packet, frozen=True, array_like=True, gc=False, tag=12):
-    """Answer to Fetch: blocks of the old view, numbers `first` and following."""
+    """The reply to Fetch: blocks of the old view, numbered from `first`."""
 
     view: ViewKey
     first: int
@@ -321,7 +329,9 @@ class Filled(_Packet, frozen=True, array_like=True, gc=False, tag=12):
 
 
 class Challenge(_Packet, frozen=True, array_like=True, gc=False, tag=13):
-    """A challenge, below the engine: prove that your incarnation lives, by sealing this nonce under it."""
+    """A challenge, handled below the engine: the peer proves that its incarnation is alive by encrypting this nonce
+    under it.
+    """
 
     nonce: int
 
@@ -333,7 +343,7 @@ class MtuProbe(Challenge, frozen=True, array_like=True, gc=False, tag=13):
 
 
 class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
-    """Below the engine: the answer to the challenge that carried `nonce`."""
+    """The reply to the challenge that carried `nonce`. It is handled below the engine."""
 
     nonce: int
 
@@ -343,10 +353,12 @@ class ChallengeAnswer(_Packet, frozen=True, array_like=True, gc=False, tag=14):
 
 
 class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
-    """The agreed settings, sent to a peer that works by older settings and is in no view with the sender: it may not know the nodes that
-    were added since, and could never join them. `agreed`: of the sender (`model.settings.agreed`, JSON, zlib)."""
+    """The agreed settings, sent to a peer that uses older ones and shares no view with the sender.
 
-    agreed: bytes
+    Such a peer may not know the nodes that were added since, and could otherwise never join them.
+    """
+
+    agreed: bytes  # The sender's settings (`model.settings.agreed`), as JSON compressed with zlib.
 
 
 Packet = Union[
@@ -376,8 +388,10 @@ def encode(packet: Packet) -> bytes:
 
 
 def decode(body: bytes) -> Packet:
-    """Decode the body of a packet. Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError). Only for authenticated
-    bytes."""
+    """Decode the body of a packet; use this only on authenticated bytes.
+
+    Raises msgspec.ValidationError or msgspec.DecodeError (both are ValueError).
+    """
     return decoded(_decoder, body)
 
 
@@ -387,5 +401,5 @@ def measures_mtu(packet: Packet) -> bool:
 
 
 def sealed_bytes(packet: Packet) -> int:
-    """The size of the datagram that carries the packet, without UDP's and IP's own headers."""
+    """Return the size of the datagram that carries the packet, without the UDP and IP headers."""
     return HEADER_BYTES + SEAL_BYTES + len(_encoder.encode(packet))

@@ -1,1 +1,1 @@
-"""Fencing as the configuration describes it: devices, their agents, and what is wrong with them."""
+"""The fencing configuration: fence devices, their agents, and checks for problems with them."""

@@ -1,8 +1,10 @@
-"""What is wrong with the fencing of a configuration before it is needed: one sentence for each, with the remedy.
+"""Find problems in the fencing configuration before fencing is needed. Each finding is one message with its remedy.
 
-Decided here: what is worth saying (a node that no device can fence, a level with a device that is not there or cannot fence
-its target, a device for nodes that do not exist, options whose values mean nothing). Agents are not asked: what they demand
-of their parameters is in their metadata, which the shell's checks read.
+It reports a node that no device can fence, a level whose device is missing or cannot fence its target, a device for
+nodes that do not exist, and options with invalid values. It does not run agents: their requirements for parameters are
+in their metadata, which the shell's checks read.
+
+A *way* to fence a node is a set of devices that must all succeed: a fencing level, or a single device.
 """
 
 from __future__ import annotations
@@ -38,11 +40,13 @@ _TIMEOUTS: dict[str, Said] = {
     "status": f"{CHECK_TIMEOUT_MS // 1000}s",
     "monitor": say("devices.monitor-timeout"),
 }
-_WATCHDOG = "watchdog"  # in a level: the target's own
+_WATCHDOG = "watchdog"  # In a fencing level, this name means the target's own watchdog.
 
 
 class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
-    """A member that none of the devices can fence. `why` and `remedy`: parts of one sentence. `lines`: the command for it."""
+    """A member that no device can fence. `why` and `remedy` are parts of one sentence, and `lines` are the commands
+    that fix it.
+    """
 
     node: str
     why: Sentence
@@ -51,8 +55,10 @@ class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
-    """What is wrong with the fencing of a configuration, as of wall second `now`. Nothing is said while fencing is switched off or no
-    device is configured (others say that)."""
+    """Return the problems of the fencing configuration at the wall-clock second `now`.
+
+    Fencing that is disabled, or has no device, is not reported here; other checks do that.
+    """
     unfenceable = unfenceable_nodes(cib, now, has_watchdogs=options_at(cib, now).watchdog_wait_ms > 0)
     return [
         *option_findings(cib, now),
@@ -61,7 +67,7 @@ def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
 
 
 def option_findings(cib: Cib, now: int) -> list[Sentence]:
-    """The findings of `fencing_findings`, without those about nodes that cannot be fenced."""
+    """Return the findings of `fencing_findings`, except those about nodes that cannot be fenced."""
     devices = read_devices(cib)
     if not options_at(cib, now).stonith_enabled:
         return []
@@ -77,8 +83,10 @@ def option_findings(cib: Cib, now: int) -> list[Sentence]:
 
 
 def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenceable]:
-    """The nodes that no device can fence; none where there is no device at all. `has_watchdogs`: a lost node's own watchdog is counted
-    on."""
+    """Return the nodes that no device can fence, or [] if there is no device at all.
+
+    With `has_watchdogs`, a lost node's own watchdog is relied on.
+    """
     devices = read_devices(cib)
     if not devices or not options_at(cib, now).stonith_enabled:
         return []
@@ -91,8 +99,11 @@ def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenc
 def ways_to_fence(
     cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False
 ) -> list[tuple[Device, ...]]:
-    """Levels that may work, else single devices; of each way all devices are needed, and one of them ends the node. A device that has to be
-    asked whom it can fence may know the node."""
+    """Return the fencing levels that may work, or else the single devices.
+
+    Each way needs all of its devices, and at least one of them really stops the node. A device with a dynamic host list
+    is assumed to know the node.
+    """
     return [
         way
         for way in _named_ways(cib, node, devices, has_watchdogs=has_watchdogs)
@@ -101,7 +112,9 @@ def ways_to_fence(
 
 
 def ending_nobody(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lack]]:
-    """Devices that are given for a node, alone or with others of the kind, and would not end it."""
+    """Return the devices that are configured for a node but would not stop it, alone or together with the rest of their
+    level.
+    """
     found: dict[str, tuple[Device, Lack]] = {}
     if all(lack_of_agent(device.agent) is None for device in devices):
         return []
@@ -118,7 +131,7 @@ def ending_nobody(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lac
 def _named_ways(
     cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False
 ) -> list[tuple[Device, ...]]:
-    """The ways to fence a node that the configuration names, also those that would end nobody. An empty one is the node's own watchdog."""
+    """Return the configured ways to fence a node, including ineffective ones. An empty way is the node's own watchdog."""
     known = {device.id: device for device in devices}
     there = {*known, _WATCHDOG} if has_watchdogs else set(known)
     levels = topology(cib, node, node_attributes(cib, node))
@@ -131,7 +144,7 @@ def _named_ways(
 
 
 def _members(cib: Cib) -> list[str]:
-    """The names of the nodes that are full members."""
+    """Return the names of the nodes that are full members."""
     section = cib.section("nodes")
     elements = section.iterchildren("node") if section is not None else ()
     return [e.get("uname", "") for e in elements if e.get("uname") and e.get("type", "member") in ("member", "normal")]
@@ -183,8 +196,9 @@ def _unfenceable(
 
 
 def _may_fence(device: Device, node: str) -> bool:
-    """Whether the device may be able to fence the node. That is certain where the list is static; otherwise the device has to be asked, and
-    may know the node."""
+    """Return whether the device may be able to fence the node. This is certain only for a static host list; otherwise
+    the device must be asked.
+    """
     given = device.options.get("pcmk_host_check", "")
     static = given == HostCheck.STATIC.value or (not given and bool(device.hosts))
     return not static or node in device.hosts

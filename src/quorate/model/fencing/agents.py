@@ -1,15 +1,19 @@
-"""What is known of fence agents by their names: which there are, and what their word is worth. Some say "off", and nothing has ended the
-node.
+"""What is known about fence agents from their names: which exist, and whether their success means that the node has
+stopped.
 
-Decided here: which agents need a partner that is not there or only look whether fencing makes sense, and whether a way to fence is one
-in spite of it. `Lack` is the reason, as a code of `model/words`. An agent of no row switches the power or ends the machine itself.
+Some agents report "off" although nothing has stopped the node, because they need a partner that is missing, or only
+check whether fencing makes sense. `Lack` gives the reason, as a message code of `model/words`. This module also decides
+whether a set of devices can fence a node despite that. An agent that is not listed is assumed to cut the power or stop
+the machine itself.
 
-- A *helper* confirms what it has not done. Beside a device that ends the node, on the same fencing level, it is useful.
-- `fence_kdump` tells the truth, but only of a kernel that has crashed: a node that hangs needs another device.
-- What takes a node's disks away leaves its addresses where they are, unless the node resets itself then (`UNGUARDED`).
+- A *helper* agent confirms a fencing that it has not performed. It is useful on a fencing level together with a device
+  that stops the node.
+- `fence_kdump` is reliable, but only for a kernel that has crashed. A node that hangs needs another device.
+- An agent that revokes a node's disk access leaves its IP addresses in place, unless the node then resets itself
+  (`UNGUARDED`).
 
-Source: the agents' metadata and code (fence-agents: sbd, heuristics_ping, crosslink, compute, evacuate, dummy, kdump, scsi, mpath).
-fence_xvm has its partner on the host and fails without one, so its word counts.
+Source: the agents' metadata and code (fence-agents: sbd, heuristics_ping, crosslink, compute, evacuate, dummy, kdump,
+scsi, mpath). fence_xvm has its partner on the host and fails without one, so its result is trusted.
 """
 
 from __future__ import annotations
@@ -24,25 +28,26 @@ from quorate.model.sentences import Sentence, say
 from .devices import Device
 
 UNGUARDED = (
-    "#disk-unguarded"  # transient attribute: agents that may take this node's disks away, and nothing here notices it
+    # A transient attribute: the agents that can revoke this node's disk access without the node noticing.
+    "#disk-unguarded"
 )
 GUARDS = {
     "fence_scsi": "fence_scsi_check",
     "fence_mpath": "fence_mpath_check",
-}  # agent -> what the watchdog's script begins with
+}  # For each agent, the name prefix of its watchdog script.
 WATCHDOG_SCRIPTS = "/etc/watchdog.d"
 
 
 class Lack(enum.Enum):
-    """Why a success does not end the node: the code of the sentence that says it."""
+    """Why an agent's success does not stop the node. The value is the code of the message that explains it."""
 
-    LETTER = "devices.letter-unread"
-    CHECK = "devices.only-checks"
-    NOTICE = "devices.only-tells"
-    TEST = "devices.only-test"
-    NOT_RUN = "devices.not-run"
-    CRASH = "devices.only-crash"
-    DISK = "devices.only-disk"
+    LETTER = "devices.letter-unread"  # It writes a poison pill that nothing reads.
+    CHECK = "devices.only-checks"  # It only checks whether fencing makes sense.
+    NOTICE = "devices.only-tells"  # It only notifies another system.
+    TEST = "devices.only-test"  # It is only for tests.
+    NOT_RUN = "devices.not-run"  # quorate does not run this kind of agent.
+    CRASH = "devices.only-crash"  # It only confirms a kernel crash.
+    DISK = "devices.only-disk"  # It only revokes disk access.
 
 
 _LACKS = {
@@ -58,8 +63,11 @@ _HEURISTICS = "fence_heuristics_"
 
 
 def lack_of(device: Device, cib: Cib, node: str) -> Lack | None:
-    """Why the device alone does not end the node; None: it does. What a node does not say of its disks' guard is not held against it:
-    releases before this rule say nothing, and neither does a configuration without a status."""
+    """Return why the device alone does not stop the node, or None if it does.
+
+    A node that reports nothing about its disk guard is assumed to have one, because earlier releases report nothing,
+    and nor does a configuration without a status.
+    """
     found = lack_of_agent(device.agent)
     if found is Lack.DISK and device.agent not in (status.get_attribute(cib, node, UNGUARDED) or "").split():
         return None
@@ -67,24 +75,24 @@ def lack_of(device: Device, cib: Cib, node: str) -> Lack | None:
 
 
 def lack_of_agent(agent: str) -> Lack | None:
-    """Why an agent does not end a node, judged by its name alone; None if it does."""
+    """Return why an agent does not stop a node, judged by its name alone, or None if it does."""
     if not agent.startswith("fence_"):
-        return Lack.NOT_RUN if agent else None  # virtual devices have no agent
+        return Lack.NOT_RUN if agent else None  # Virtual devices have no agent.
     return Lack.CHECK if agent.startswith(_HEURISTICS) else _LACKS.get(agent)
 
 
 def is_proof(devices: Iterable[Device], cib: Cib, node: str) -> bool:
-    """Whether the node is surely off when all these devices say so."""
+    """Return whether the node is certainly off if all these devices report success."""
     return any(lack_of(device, cib, node) in (None, Lack.CRASH) for device in devices)
 
 
 def may_end(devices: Iterable[Device], cib: Cib, node: str) -> bool:
-    """Whether these devices together can end a node that runs."""
+    """Return whether these devices together can stop a running node."""
     return any(lack_of(device, cib, node) is None for device in devices)
 
 
 def told(device: Device, lack: Lack) -> Sentence:
-    """What is wrong with the device, and the way out."""
+    """Return a message that says what is wrong with the device, and the remedy."""
     return say("devices.of-device", device=device.id, what=said_of(device.agent, lack))
 
 
@@ -92,7 +100,8 @@ def said_of(agent: str, lack: Lack) -> Sentence:
     return say(lack.value, agent=agent)
 
 
-# Names of fence agents, to tell a misspelt one from one whose package is not here. Source: the fence-agents project, and quorate's own.
+# The known fence agents, for telling a misspelt name from an agent that is not installed. Source: the fence-agents
+# project, and quorate's own.
 
 PREFIX = "fence_"
 AGENTS = tuple(
@@ -110,7 +119,9 @@ _LIKE = 0.85
 
 
 def meant_by(agent: str, installed: Collection[str] = ()) -> str:
-    """The agent that a misspelt name stands for; "" for one that is spelt right, or is like none. `installed`: there may be others."""
+    """Return the agent that a misspelt name probably means, or "" if it is correct or resembles none. `installed` lists
+    further agents.
+    """
     if agent in AGENTS:
         return ""
     return next(iter(difflib.get_close_matches(agent, (*AGENTS, *installed), n=1, cutoff=_LIKE)), "")

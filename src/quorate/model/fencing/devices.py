@@ -1,8 +1,8 @@
-"""Fence devices as the configuration has them: which there are, which node each can fence, with which parameters.
+"""Read the fence devices from the configuration: which exist, which nodes each can fence, and with which parameters.
 
-Decided here: the meaning of pcmk_host_map, pcmk_host_list, pcmk_host_check, pcmk_host_argument, pcmk_ACTION_action,
-pcmk_ACTION_timeout, pcmk_ACTION_retries, pcmk_delay_base, pcmk_delay_max; the levels of fencing-topology; what an
-agent's metadata says that fencing needs. Not decided here: who runs a device and when (`core/fencing`).
+This module implements pcmk_host_map, pcmk_host_list, pcmk_host_check, pcmk_host_argument, pcmk_ACTION_action,
+pcmk_ACTION_timeout, pcmk_ACTION_retries, pcmk_delay_base and pcmk_delay_max, the levels of fencing-topology, and the
+parts of an agent's metadata that fencing needs. `core/fencing` decides which node runs a device, and when.
 
 Source: Pacemaker Explained, "Fencing" (special device options, topology); the Fence Agent API for metadata.
 """
@@ -29,17 +29,17 @@ from quorate.model.values import parse_integer, whole
 if TYPE_CHECKING:
     from quorate.model.cib.document import Element
 
-RETRIES_DEFAULT = 2  # tries of an action in all, as Pacemaker
-CHECK_TIMEOUT_MS = 20_000  # list and status, as Pacemaker's default action timeout
+RETRIES_DEFAULT = 2  # The total number of attempts of an action, as in Pacemaker.
+CHECK_TIMEOUT_MS = 20_000  # The timeout of list and status, which is Pacemaker's default action timeout.
 LEVEL_INDEX_MAX = 9
-# What the library of fence-agents says of a wrong password, a wrong address and a missing program alike.
+# The library of fence-agents prints this for a wrong password, a wrong address and a missing program alike.
 _VAGUE = "Unable to obtain correct plug status or plug is not available"
 DELAYS = ("pcmk_delay_base", "pcmk_delay_max")
 _SEPARATORS = lazy_pattern(r"[\s,;]+")
 
 
 class HostCheck(enum.Enum):
-    """How it is found out whether a device can fence a node."""
+    """How to determine whether a device can fence a node (pcmk_host_check)."""
 
     STATIC = "static-list"
     DYNAMIC = "dynamic-list"
@@ -48,13 +48,14 @@ class HostCheck(enum.Enum):
 
 
 class AgentFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What an agent's metadata says that fencing needs. `actions` empty: metadata not known, assume the usual."""
+    """The parts of a fence agent's metadata that fencing needs."""
 
+    # Empty if the metadata is unknown; the usual actions are then assumed.
     actions: frozenset[str] = frozenset()
     port_parameter: str = "port"
-    on_target: bool = False  # `on` is run by the target itself (unfencing)
-    automatic: bool = False  # `on` is run when a node joins
-    takes_boot_id: bool = False  # it wants to know which boot of the target is meant
+    on_target: bool = False  # `on` is run by the target itself (unfencing).
+    automatic: bool = False  # `on` is run when a node joins.
+    takes_boot_id: bool = False  # The agent accepts the boot ID of the target.
 
     def supports(self, action: str) -> bool:
         return not self.actions or action in self.actions
@@ -64,24 +65,27 @@ UNKNOWN_AGENT = AgentFacts()
 
 
 class Device(msgspec.Struct, frozen=True, kw_only=True):
-    """One stonith-class primitive that is enabled. `options` are the pcmk_* ones, `parameters` the agent's own.
-    `wait_ms`: of a virtual device (`virtual`): nothing is run, and it is done when so long has passed."""
+    """An enabled primitive of the class stonith."""
 
     id: str
     agent: str
     priority: int
-    options: Mapping[str, str]
-    parameters: Mapping[str, str]
-    hosts: Mapping[str, str] = msgspec.field(default_factory=dict)  # node -> name or port that the device knows it by
-    banned: frozenset[str] = frozenset()  # nodes that may not run it
+    options: Mapping[str, str]  # The pcmk_* parameters.
+    parameters: Mapping[str, str]  # The agent's own parameters.
+    # For each node, the name or port by which the device knows it.
+    hosts: Mapping[str, str] = msgspec.field(default_factory=dict)
+    banned: frozenset[str] = frozenset()  # The nodes that may not run the device.
+    # For a virtual device (`virtual`): no agent is run, and the fencing succeeds after this time.
     wait_ms: int = 0
 
     def __post_init__(self) -> None:
         msgspec.structs.force_setattr(self, "hosts", ByNodeName(self.hosts))
 
     def host_check(self, facts: AgentFacts) -> HostCheck:
-        """How to find out whether the device can fence a node: as configured; else by the lists if there are any, else by what the agent
-        can do."""
+        """Return how to determine whether the device can fence a node.
+
+        That is the configured method, or else the host lists if there are any, or else what the agent supports.
+        """
         if self.wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
         given = self.options.get("pcmk_host_check", "")
@@ -97,15 +101,15 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
         return HostCheck.STATUS if "status" in facts.actions else HostCheck.NONE
 
     def excludes(self, node: str, facts: AgentFacts) -> bool:
-        """Whether the device's own list says that it cannot fence the node."""
+        """Return whether the device's static host list rules out fencing the node."""
         return self.host_check(facts) is HostCheck.STATIC and node not in self.hosts
 
     def alias(self, node: str) -> str:
-        """The name or port by which the device knows a node."""
+        """Return the name or port by which the device knows a node."""
         return self.hosts.get(node, node)
 
     def action_name(self, action: str) -> str:
-        """What the agent is told for `action` (pcmk_reboot_action and the like)."""
+        """Return the action that is sent to the agent for `action` (pcmk_reboot_action and the like)."""
         return self.options.get(f"pcmk_{action}_action", action)
 
     def action_timeout_ms(self, action: str, default_ms: int) -> int:
@@ -118,17 +122,17 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def action_limit(self) -> int:
-        """How many actions may run at once on it, from one node (pcmk_action_limit); 0: any number."""
+        """Return how many actions one node may run on the device at once (pcmk_action_limit), or 0 for no limit."""
         limit = _integer(self.options.get("pcmk_action_limit"), 1)
         return 0 if limit < 0 else max(1, limit)
 
     @property
     def has_delay(self) -> bool:
-        """Somebody has thought of the race of two nodes and given this device a delay for one of them."""
+        """Return whether the device has a fencing delay, which prevents two nodes from fencing each other."""
         return any(self.options.get(name, "").strip() not in ("", "0", "0s") for name in DELAYS)
 
     def delay_bounds_ms(self, node: str) -> tuple[int, int]:
-        """Least and greatest delay before this device fences `node`."""
+        """Return the minimum and maximum delay before this device fences `node`."""
         base = _delay_ms(self.options.get("pcmk_delay_base"), node)
         most = _delay_ms(self.options.get("pcmk_delay_max"), node)
         return base, max(base, most)
@@ -136,7 +140,7 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
     def agent_parameters(
         self, facts: AgentFacts, action: str, node: str | None, node_id: int, boot_id: str = ""
     ) -> dict[str, str]:
-        """Everything that goes to the agent's standard input, the action included."""
+        """Return everything that is passed on the agent's standard input, including the action."""
         given = dict(self.parameters)
         given["action"] = self.action_name(action)
         if node is not None:
@@ -150,13 +154,13 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
                 name = argument or facts.port_parameter
                 if (
                     self.parameters.get(name, "dynamic").lower() == "dynamic"
-                ):  # a fixed port= means a device for one node
+                ):  # A fixed port= means that the device is for one node.
                     given[name] = self.alias(node)
         return given
 
 
 def last_words(errors: str) -> str:
-    """Why a fence agent failed, in one line; "" if it has not said it."""
+    """Return why a fence agent failed, in one line, or "" if its output does not say."""
     said = likeliest(errors)
     if said != _VAGUE:
         return said
@@ -165,7 +169,9 @@ def last_words(errors: str) -> str:
 
 
 def too_late(action: str, timeout_ms: int, errors: str = "") -> Sentence:
-    """Why a fence agent was ended at its time-out, and the option that gives it more time."""
+    """Return the message for a fence agent that was killed at its timeout. It names the option that gives the agent
+    more time.
+    """
     why, option, seconds = last_words(errors), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
     if why:
         return say("reasons.late-after-why", seconds=seconds, why=why, option=option)
@@ -173,7 +179,7 @@ def too_late(action: str, timeout_ms: int, errors: str = "") -> Sentence:
 
 
 def read_devices(cib: Cib) -> tuple[Device, ...]:
-    """All enabled devices, the more important (priority) first, then by id."""
+    """Return all enabled devices, by descending priority and then by ID."""
     resources = cib.section("resources")
     found: list[Device] = []
     for primitive in resources.iter("primitive") if resources is not None else ():
@@ -184,7 +190,7 @@ def read_devices(cib: Cib) -> tuple[Device, ...]:
 
 
 def agents(cib: Cib) -> frozenset[str]:
-    """The agents of all devices, those that are disabled too."""
+    """Return the agents of all devices, including disabled ones."""
     resources = cib.section("resources")
     found = set()
     for primitive in resources.iter("primitive") if resources is not None else ():
@@ -195,19 +201,19 @@ def agents(cib: Cib) -> frozenset[str]:
 
 
 def _source(cib: Cib, primitive: Element) -> Element:
-    """Where it says what it is, if not itself: its template."""
+    """Return the element that defines a primitive's agent: its template if it has one, else the primitive itself."""
     template = primitive.get("template")
     found = cib.find_id(template) if template else None
     return primitive if found is None else found
 
 
 def is_of_every_device(name: str) -> bool:
-    """A parameter that the cluster itself reads. The agent does not know it."""
+    """Return whether a parameter is read by the cluster itself, and is unknown to the agent."""
     return name.startswith("pcmk_") or name in ("provides", "stonith-timeout")
 
 
 def for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
-    """The parameters that the agent gets. Its action is said at each call."""
+    """Return the parameters that are passed to the agent. The action is added at each call."""
     return {
         name: value
         for name, value in pairs.items()
@@ -249,7 +255,7 @@ def _pairs(primitive: Element, template: Element | None, tag: str) -> dict[str, 
 
 
 def _role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
-    """target-role of the primitive, else of the group or clone around it, else the default."""
+    """Return the target-role of the primitive, or else of its group or clone, or else the default."""
     if "target-role" in meta:
         return meta["target-role"].capitalize()
     parent = primitive.getparent()
@@ -264,14 +270,16 @@ def _role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
 
 
 def _hosts(pairs: Mapping[str, str]) -> dict[str, str]:
-    """pcmk_host_map ("node:port;node:port") and pcmk_host_list ("node node")."""
+    """Return the hosts from pcmk_host_map ("node:port;node:port") and pcmk_host_list ("node node")."""
     listed = {node: node for node in node_names.read_list(pairs.get("pcmk_host_list", ""))}
     mapped = node_names.read_map(pairs.get("pcmk_host_map", ""))
     return mapped | {node: name for node, name in listed.items() if node not in mapped}
 
 
 def _banned(cib: Cib, device: str) -> frozenset[str]:
-    """Nodes on which a plain location constraint forbids the device, as the cluster spells them."""
+    """Return the nodes from which a plain location constraint bans the device, with their names spelt as the cluster
+    does.
+    """
     constraints = cib.section("constraints")
     found = set()
     for location in constraints.iterchildren("rsc_location") if constraints is not None else ():
@@ -285,7 +293,7 @@ def _banned(cib: Cib, device: str) -> frozenset[str]:
 
 
 def _delay_ms(text: str | None, node: str) -> int:
-    """A delay for all nodes, or a map "n1:5s;n2:0s"."""
+    """Return a node's delay from a single value for all nodes, or from a map such as "n1:5s;n2:0s"."""
     if not text:
         return 0
     if ":" in text:
@@ -303,10 +311,12 @@ def _integer(text: str | None, default: int = 0) -> int:
 
 
 def topology(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tuple[str, ...], ...]:
-    """The levels for `target`, lowest index first: each the ids of devices of which all must succeed. Empty: none
-    apply.
+    """Return the fencing levels for `target`, lowest index first, or () if none apply. Each is the IDs of devices that
+    must all succeed.
 
-    Levels that name the node come before those with a pattern, and those before an attribute's, as in Pacemaker."""
+    As in Pacemaker, levels that name the node take precedence over those with a pattern, and those over levels with an
+    attribute.
+    """
     section = cib.section("fencing-topology")
     if section is None:
         return ()
@@ -341,7 +351,7 @@ def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -
 
 
 def node_attributes(cib: Cib, node: str) -> dict[str, str]:
-    """Configured and transient attributes of a node; transient ones win."""
+    """Return the configured and transient attributes of a node. Transient ones take precedence."""
     found: dict[str, str] = {}
     nodes = cib.section("nodes")
     for element in nodes.iterchildren("node") if nodes is not None else ():
@@ -351,12 +361,14 @@ def node_attributes(cib: Cib, node: str) -> dict[str, str]:
 
 
 def running_on(cib: Cib, device: str) -> tuple[str, ...]:
-    """Nodes on which the device's resource is started, by the history; in the order of the status section."""
+    """Return the nodes on which the device's resource is started according to the history, in the order of the status
+    section.
+    """
     return tuple(node for node in status.node_names(cib) if _is_started(cib, node, device))
 
 
 def is_starting(cib: Cib, device: str) -> bool:
-    """Whether the device's first start is under way: nothing speaks against the device yet."""
+    """Return whether the device's first start is pending, and no failure has been recorded for it."""
     states = (status.find_node_state(cib, node) for node in status.node_names(cib))
     records = [record for state in states for record in _records(state, device)]
     has_failed = any((record.get("id") or "").endswith("_last_failure_0") for record in records)
@@ -371,20 +383,22 @@ def _is_started(cib: Cib, node: str, device: str) -> bool:
 
 
 def started_resources(cib: Cib, node: str) -> tuple[tuple[str, bool], ...]:
-    """Resources that are no fence devices and run on the node by its history, in its order, and which are promoted."""
+    """Return the resources that run on the node according to its history, each with whether it is promoted. Fence
+    devices are omitted.
+    """
     state = status.find_node_state(cib, node)
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     return tuple((each.get("id", ""), how == "promoted") for each in histories if (how := service_state(each)))
 
 
 def service_state(history: Element) -> str:
-    """Either "started", "promoted" or "", by an `lrm_resource`; "" for a fence device."""
+    """Return "started", "promoted" or "" for an `lrm_resource`. It is always "" for a fence device."""
     how = _runs(history.iterchildren("lrm_rsc_op"))
     return how if history.get("class") != "stonith" else ""
 
 
 def _runs(records: Iterator[Element]) -> str:
-    """Either "started", "promoted" or "", by the last operation that says something about it."""
+    """Return "started", "promoted" or "", according to the last operation that shows the state."""
     best, how = -1, ""
     for record in records:
         call = _integer(record.get("call-id"))
@@ -409,7 +423,7 @@ def _records(state: Element | None, device: str) -> Iterator[Element]:
 
 
 def parse_agent(xml: bytes, agent: str) -> AgentFacts:
-    """What matters of a fence agent's metadata; raises AgentError when it cannot be read."""
+    """Parse the relevant parts of a fence agent's metadata. Raises AgentError if it cannot be read."""
     metadata = parse_metadata(xml, agent)
     port = next((name for name in ("port", "plug") if metadata.parameter(name) is not None), "")
     on = metadata.action("on")

@@ -1,21 +1,22 @@
-"""Files that people write, of quorate and of others: their text as values. Nothing is opened here.
+"""Parsers for hand-written files, both quorate's own and those of other programs. Nothing in this package opens a file.
 
-This file checks names of files that come from outside: typed, sent by another machine, or read in somebody's file. A name that is joined to
-a folder is checked first, so that what it means lies in this folder. Agents have a stricter rule (`model/agents/programs`).
+This module validates untrusted file names: typed by a user, sent by another machine, or read from a file. A name is
+checked before it is joined to a directory, so that the path cannot escape that directory. Agent names have a stricter
+rule (`model/agents/programs`).
 """
 
 from __future__ import annotations
 
-BYTES_MAX = 255  # of Linux
+BYTES_MAX = 255  # The longest file name on Linux.
 
 
 def is_name(text: str) -> bool:
-    """Whether it names one file of a folder, and can be no other place."""
+    """Return whether the text is a single file name, which cannot refer to anything outside its directory."""
     return (
         text not in ("", ".", "..") and not {"/", "\0"} & set(text) and len(text.encode(errors="replace")) <= BYTES_MAX
     )
 
 
 def is_below(text: str) -> bool:
-    """Whether it names a file of a folder, or of one in it."""
+    """Return whether the text is a relative path that stays within its directory."""
     return all(map(is_name, text.split("/")))

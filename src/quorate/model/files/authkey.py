@@ -1,12 +1,12 @@
-"""The cluster's key file: a text armour around 32 random bytes with a key epoch.
+"""The cluster's key file: 32 random bytes and a key epoch (the key's generation number), encoded as text.
 
-Format: comment lines begin with "#"; then one line for each key, at most two (the second while a key is being changed):
+Comment lines begin with "#". There is one line for each key, and at most two (the second during a key rotation):
 
     key EPOCH BASE64 CHECK
 
-EPOCH is 1 to 255 and begins at 1 again after 255. All are accepted; with which is sent decides `host/engine/rotation`. CHECK is
-the first eight hexadecimal digits of SHA-256 over a label, the epoch and the key, so that a truncated or retyped file is
-found. Messages never show a key.
+EPOCH runs from 1 to 255, and then wraps around to 1. All keys in the file are accepted, and `host/engine/rotation`
+decides which one is used for sending. CHECK is the first eight hexadecimal digits of SHA-256 over a label, the epoch
+and the key, which detects a truncated or mistyped file. Messages never show a key.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.words import SaidError
 
 SECRET_BYTES = 32
-EPOCH_MAX = 255  # one byte in each packet
+EPOCH_MAX = 255  # The epoch is one byte in each packet.
 KEYS_MAX = 2
 FILE_BYTES_MAX = 4096
 
@@ -33,11 +33,11 @@ class AuthKey(msgspec.Struct, frozen=True, kw_only=True):
     secret: bytes
 
     def __repr__(self) -> str:
-        return f"AuthKey(epoch={self.epoch})"  # a secret never reaches a log
+        return f"AuthKey(epoch={self.epoch})"  # The secret must never reach a log.
 
 
 class AuthKeyError(SaidError):
-    """The key file cannot be used. `place`: the file, and the line where there is one. `problem`: with the remedy."""
+    """The key file cannot be used. `place` is the file, with the line if there is one. `problem` includes the remedy."""
 
     def __init__(self, place: Said, problem: Said) -> None:
         super().__init__(say("flaws.at", place=place, problem=problem) if place else problem)
@@ -46,8 +46,10 @@ class AuthKeyError(SaidError):
 
 
 def accept(data: bytes, *, mode: int, owner: int, reader: int, source: str) -> tuple[AuthKey, ...]:
-    """The keys of a file as it was read, with its mode and owner; `reader` is the user who reads it. Raises
-    AuthKeyError for one that is not private, not ours, or damaged."""
+    """Check a key file's content, mode and owner, and return its keys. `reader` is the UID that reads it.
+
+    Raises AuthKeyError if the file is not private, belongs to another user, or is damaged.
+    """
     if not stat.S_ISREG(mode):
         raise AuthKeyError(source, with_remedy(say("keys.not-regular"), say("keys.name-file")))
     if mode & 0o077:
@@ -61,7 +63,7 @@ def accept(data: bytes, *, mode: int, owner: int, reader: int, source: str) -> t
 
 
 def parse(text: str, source: str) -> tuple[AuthKey, ...]:
-    """All keys of the file, newest first."""
+    """Return all keys of the file, newest first."""
     keys: list[AuthKey] = []
     for number, line in enumerate(text.splitlines(), start=1):
         words = line.split()
@@ -89,12 +91,12 @@ def next_epoch(epoch: int) -> int:
 
 
 def is_newer(one: int, other: int) -> bool:
-    """Whether the epoch `one` is newer than `other`: less than half the circle ahead."""
+    """Return whether `epoch` is newer than `other`. Epochs wrap around, so it must be less than half the range ahead."""
     return 0 < (one - other) % EPOCH_MAX <= EPOCH_MAX // 2
 
 
 def fingerprint(key: AuthKey) -> str:
-    """Tells whether two files have the same key, and nothing about it."""
+    """Return a hash that shows whether two files have the same key, without revealing the key."""
     return hashlib.sha256(b"quorate key fingerprint" + key.secret).hexdigest()
 
 

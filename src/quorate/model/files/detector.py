@@ -1,4 +1,8 @@
-"""detect.toml: the nodes, addresses and checks that the detector looks at. Every mistake names its line, its key and what to do."""
+"""Parse detect.toml, which lists the nodes, virtual IPs and checks that the split-brain detector (`quorate detect`)
+watches.
+
+Every error names its line and key, and gives a remedy.
+"""
 
 from __future__ import annotations
 
@@ -23,23 +27,29 @@ Milliseconds = Annotated[int, msgspec.Meta(ge=50, le=60_000)]
 
 
 class WatchedService(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What must answer on a node. `address`: another than the node's. `status`, `text`: of an HTTP answer; 0: any below 400."""
+    """A service that must answer on a node."""
 
     name: str
     kind: Literal["tcp", "http", "https", "icmp"] = "tcp"
     port: Port | None = None
-    address: str = ""
+    address: str = ""  # The address to check, if it is not the node's.
     path: str = "/"
     host: str = ""
-    status: Annotated[int, msgspec.Meta(ge=0, le=599)] = 0
-    text: str = ""
+    status: Annotated[int, msgspec.Meta(ge=0, le=599)] = 0  # The expected HTTP status; 0 accepts any below 400.
+    text: str = ""  # Text that the HTTP response must contain.
     verify: bool = True
 
 
 class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A program that asks the node itself, as `["ssh", "n1", "ip", "-o", "address"]`. What it must print: `addresses`: the
-    addresses that the node has (`ip -o address`); `dc`: the DC's name as the last word of a line (`crmadmin -D`); `lock`: nothing,
-    exit code 0 is yes, 1 is no; `keepalived`: the file."""
+    """A command that queries the node itself, such as `["ssh", "n1", "ip", "-o", "address"]`.
+
+    `what` says which output is expected:
+
+    - `addresses`: the node's addresses (`ip -o address`).
+    - `dc`: the DC's name as the last word of a line (`crmadmin -D`).
+    - `lock`: no output; exit code 0 means yes, and 1 means no.
+    - `keepalived`: the node's keepalived.conf.
+    """
 
     what: Literal["addresses", "dc", "lock", "keepalived"]
     argv: tuple[str, ...]
@@ -47,42 +57,42 @@ class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class WatchedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A node that the detector watches. `address`: by which it is asked whether it lives. `macs`: of its cards; else found by asking for
-    `address`. `keepalived`: a copy of its keepalived.conf here."""
+    """A node that the detector watches."""
 
     name: str
-    address: str
+    address: str  # The address at which the node is checked for liveness.
     role: Literal["primary", "standby", "any"] = "any"
+    # The MAC addresses of its NICs. If empty, they are discovered by resolving `address`.
     macs: tuple[str, ...] = ()
-    keepalived: str = ""
+    keepalived: str = ""  # The path of a local copy of its keepalived.conf.
     services: tuple[WatchedService, ...] = ()
     commands: tuple[Command, ...] = ()
 
 
 class Address(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A floating address. `primary`: the node that should hold it, where roles do not say."""
+    """A virtual (floating) IP address."""
 
     address: str
-    primary: str = ""
+    primary: str = ""  # The node that should hold it, if the roles do not decide that.
     interface: str = ""
 
 
 class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The contents of detect.toml. `confirm`: a finding is told when so many looks have seen it, its end when so many in a row have not.
-    `alarm`: a program run when the state changes."""
+    """The contents of detect.toml."""
 
     nodes: tuple[WatchedNode, ...]
     addresses: tuple[Address, ...] = ()
     timeout_ms: Milliseconds = 1_000
     command_timeout_ms: Milliseconds = 10_000
     interval_ms: Annotated[int, msgspec.Meta(ge=200, le=3_600_000)] = 5_000
+    # A finding is reported after this many polls have seen it, and cleared after this many consecutive polls have not.
     confirm: Annotated[int, msgspec.Meta(ge=1, le=20)] = 2
     confirm_pause_ms: Milliseconds = 1_000
-    alarm: tuple[str, ...] = ()
+    alarm: tuple[str, ...] = ()  # A program that is run when the state changes.
 
 
 def parse(data: bytes, source: str) -> DetectorFile:
-    """Read detect.toml. Raises SettingsError."""
+    """Parse detect.toml. Raises SettingsError."""
     return toml_file.read(data, source, DetectorFile, _examine, remedy=say("detector.print-example"))
 
 

@@ -1,12 +1,16 @@
-"""keepalived.conf, as far as it says who may hold which address: the VRRP instances.
+"""Parse the VRRP instances of a keepalived.conf, which say which node may hold which address.
 
-Read as keepalived does it, so that a script's text or a comment changes nothing here that it does not change there. Understood:
-comments (`#` and `!`, wherever they stand outside double quotes, unless a backslash precedes), blocks, `$NAME=value` over several
-lines and its uses, lines that are repeated (`~SEQ`, `~LST`), lines that begin with `@ID` or `@^ID` (only, or all but, for that
-configuration id), `include` (who calls reads the files). What is not about VRRP is skipped.
+The file is parsed as keepalived does it, so that a script's text or a comment has the same effect here as there.
+Anything unrelated to VRRP is skipped. The supported syntax is:
 
-Source: keepalived.conf(5); decomment(), read_line() and alloc_strvec_r() of keepalived 2's lib/parser.c; RFC 5798 (virtual router
-ids are 1 to 255 and belong to one network).
+- comments (`#` and `!`, anywhere outside double quotes, unless preceded by a backslash) and blocks;
+- definitions (`$NAME=value`, also over several lines) and their uses;
+- repeated lines (`~SEQ`, `~LST`);
+- lines that begin with `@ID` or `@^ID` (only for, or for all but, that configuration ID);
+- `include`, for which the caller reads the files.
+
+Source: keepalived.conf(5); decomment(), read_line() and alloc_strvec_r() of keepalived 2's lib/parser.c; RFC 5798
+(virtual router IDs are 1 to 255 and belong to one network).
 """
 
 from __future__ import annotations
@@ -32,39 +36,38 @@ _ONLY_FOR = lazy_pattern(r"@(\^?)(\S*)\s*(.*)")
 _WORD = lazy_pattern(r'"([^"]*)"|([{}"])|([^\s{}"]+)', re.ASCII)
 _REPEATED = lazy_pattern(r"~(SEQx?|LST)\(([^)]*)\)\s*(.*)", re.DOTALL)
 _LISTED = lazy_pattern(r"\{([^{}]*)\}|([^,\s{}]+)")
-_USES_MAX = 16  # of definitions in definitions
+_USES_MAX = 16  # The nesting limit for definitions within definitions.
 _MARK = "\ufeff"
 _ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 _INCLUDES = ("include", "includer", "includem", "includew", "includeb", "includea")
 
-Include = Callable[[str, str], Sequence[tuple[str, str]]]  # pattern, file that has it -> name and text of each match
+# Given a pattern and the including file, returns the name and text of each matching file.
+Include = Callable[[str, str], Sequence[tuple[str, str]]]
 
 
 class Instance(msgspec.Struct, frozen=True, kw_only=True):
-    """One `vrrp_instance`. `router_id` None: not given. `addresses` without prefix lengths. Times in seconds. `preempts`: it takes
-    the addresses back at once from a node of lower priority."""
+    """One `vrrp_instance`."""
 
     name: str
     line: int
     interface: str = ""
-    router_id: int | None = None
+    router_id: int | None = None  # None if it is not given.
     state: str = "BACKUP"
     priority: int = 100
-    preempts: bool = True
+    preempts: bool = True  # It takes the addresses back at once from a node of lower priority.
     advertisement_s: float = 1.0
     version: int = 2
     authentication: tuple[str, str] = ("", "")
-    addresses: tuple[str, ...] = ()
+    addresses: tuple[str, ...] = ()  # The addresses, without prefix lengths.
     peers: tuple[str, ...] = ()
     source: str = ""
 
 
 class ParseProblem(msgspec.Struct, frozen=True, kw_only=True):
-    """Something in a keepalived.conf that cannot be read. `file` "": of the text that was given without a name. `line` 0: of the whole
-    file."""
+    """A part of a keepalived.conf that cannot be parsed."""
 
-    file: str = ""
-    line: int
+    file: str = ""  # "" for the text that was passed without a name.
+    line: int  # 0 if the problem concerns the whole file.
     what: Sentence
 
 
@@ -90,7 +93,7 @@ class _Reading(msgspec.Struct):
     include: Include | None
     defined: dict[str, str] = msgspec.field(default_factory=dict)
     problems: list[ParseProblem] = msgspec.field(default_factory=list)
-    size: int = 0  # of all that was read
+    size: int = 0  # The total size of everything that was read.
 
     def problem(self, line: _Line, what: Sentence) -> None:
         if len(self.problems) < 64:
@@ -98,11 +101,14 @@ class _Reading(msgspec.Struct):
 
 
 def parse(text: str, configuration_id: str = "", *, file: str = "", include: Include | None = None) -> KeepalivedConf:
-    """Read a keepalived.conf. Raises only what `include` does: what cannot be read is among the problems. `configuration_id`: for lines
-    with `@ID`; keepalived's default is the host's name. `file`: the text's name."""
+    """Parse a keepalived.conf. Syntax errors are returned as problems; only `include` can raise.
+
+    `configuration_id` selects the lines with `@ID`; keepalived's default is the host name. `file` is the name of the
+    text.
+    """
     reading = _Reading(configuration_id, include, {"_INSTANCE": configuration_id})
     statements = _statements(_lines(text, file, 0, reading), reading)
-    version = 2  # that of all instances, wherever it stands
+    version = 2  # The default for all instances, wherever in the file it is set.
     for statement in statements:
         if statement.words[0] == "global_defs":
             version = _vrrp_version(statement, version)
@@ -120,7 +126,7 @@ def parse(text: str, configuration_id: str = "", *, file: str = "", include: Inc
 
 
 def _lines(text: str, file: str, depth: int, reading: _Reading) -> Iterator[_Line]:
-    """The lines for this configuration id, without comments, and with definitions and included files put in."""
+    """Yield the lines for this configuration ID, without comments, and with definitions and includes expanded."""
     reading.size += len(text)
     for line in _own_lines(text, file, reading):
         for repeated, defined in _copies(line, line.text, reading.defined, reading):
@@ -140,7 +146,9 @@ def _lines(text: str, file: str, depth: int, reading: _Reading) -> Iterator[_Lin
 def _copies(
     line: _Line, text: str, defined: dict[str, str], reading: _Reading, depth: int = 0
 ) -> Iterator[tuple[str, dict[str, str]]]:
-    """The rest of a line behind `~SEQ(...)` or `~LST(...)` for each value of the variable, which is defined in it; else the line."""
+    """Yield the text after `~SEQ(...)` or `~LST(...)` once per value of its variable, with the definitions. Yield any
+    other line once.
+    """
     repeated = _REPEATED.match(text)
     if repeated is None:
         yield text, defined
@@ -161,7 +169,7 @@ def _copies(
 
 
 def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
-    """The variable's values for `VARIABLE, [START, [STEP,]] END`. Raises ValueError."""
+    """Return the variable's values for `VARIABLE, [START, [STEP,]] END`. Raises ValueError."""
     name, *numbers = (each.strip() for each in given.split(","))
     values = [int(each, 0) for each in numbers]
     if not name or not 1 <= len(values) <= 3:
@@ -176,7 +184,9 @@ def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
 
 
 def _listed(given: str) -> Iterator[dict[str, str]]:
-    """The values for `VARIABLE, VALUE, ...`, or for several variables and their values, each in braces. Raises ValueError."""
+    """Return the values for `VARIABLE, VALUE, ...`, or for several variables and their values, each in braces. Raises
+    ValueError.
+    """
     names, *rows = ([each.strip() for each in (several or one).split(",")] for several, one in _LISTED.findall(given))
     if any(len(row) != len(names) for row in rows):
         raise ValueError(given)
@@ -184,12 +194,12 @@ def _listed(given: str) -> Iterator[dict[str, str]]:
 
 
 def _own_lines(text: str, file: str, reading: _Reading) -> Iterator[_Line]:
-    """The lines of one file that are for this configuration id; definitions are taken out."""
+    """Yield the lines of one file that apply to this configuration ID. Definitions are recorded, not yielded."""
     if "\0" in text:
         reading.problem(_Line(file, 1), say("vrrp.no-utf8"))
         return
     defined = reading.defined
-    goes_on = ""  # the name of a definition whose value is not at its end
+    goes_on = ""  # The name of a definition whose value continues on the next line.
     for number, raw in enumerate(text.removeprefix(_MARK).split("\n"), start=1):
         bare = _without_comment(raw)
         if number == 1 and bare and text.startswith(_MARK):
@@ -232,7 +242,7 @@ def _without_comment(raw: str) -> str:
 
 
 def _value(text: str) -> str:
-    """One line of a definition; a backslash at its end says that it goes on."""
+    """Return the value on one line of a definition, without the trailing backslash that continues it."""
     return text.removesuffix("\\").strip()
 
 
@@ -281,7 +291,7 @@ def _statements(lines: Iterator[_Line], reading: _Reading) -> list[_Statement]:
                 if words:
                     into.append(_Statement(line, words, opened))
                 elif into and into[-1].block is None:
-                    into[-1].block = opened  # the brace stands on a line of its own
+                    into[-1].block = opened  # The brace is on a line of its own.
                 else:
                     reading.problem(line, say("vrrp.nameless-block"))
                 if len(open_blocks) > _DEPTH_MAX:
@@ -345,7 +355,8 @@ def _instance(statement: _Statement, version: int, reading: _Reading) -> Instanc
             version = int(value)
         elif keyword == "authentication":
             said = {each.words[0]: each.words[1] for each in inner.block or () if len(each.words) > 1}
-            kind, secret = said.get("auth_type", ""), said.get("auth_pass", "")[:8]  # eight count
+            # Only the first eight characters count.
+            kind, secret = said.get("auth_type", ""), said.get("auth_pass", "")[:8]
         elif keyword in _ADDRESS_BLOCKS:
             addresses += _addresses(inner, reading)
         elif keyword == "unicast_peer":
@@ -359,7 +370,7 @@ def _instance(statement: _Statement, version: int, reading: _Reading) -> Instanc
         router_id=router_id,
         state=state,
         priority=priority,
-        preempts=preempts or state == "MASTER",  # as keepalived has it
+        preempts=preempts or state == "MASTER",  # As in keepalived.
         advertisement_s=advertisement,
         version=version,
         authentication=(kind, secret),

@@ -1,6 +1,7 @@
-"""Mistakes in a TOML file: where each is, what is wrong, and what to do.
+"""Errors in a TOML file, each with its location, its problem and a remedy.
 
-tomllib does not tell the line of a key, so lines are found by their shape. A mistake whose line is not found is told without one.
+tomllib does not report the line of a key, so lines are found by pattern matching. If the line is not found, the error
+is reported without one.
 """
 
 from __future__ import annotations
@@ -13,20 +14,20 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say, with_remedy
 from quorate.model.words import in_words
 
-Path = tuple[str | int, ...]  # of a key, as in ("nodes", 0, "address")
+Path = tuple[str | int, ...]  # The path of a key, such as ("nodes", 0, "address").
 
 _HEADER = lazy_pattern(r"\s*+(\[\[?)\s*+([A-Za-z0-9_.\" -]++)\s*+\]")
-_DEPTH_MAX = 64  # of the names in a table's header; no file of quorate has nearly as many
+_DEPTH_MAX = 64  # The most names in a table's header. No file of quorate has nearly as many.
 _ENTRY = lazy_pattern(r"\s*\"?([A-Za-z0-9_-]+)\"?\s*=")
 
 
 class Mistake(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that is wrong with the file: where, what, and what to do. `line` 0: not known."""
+    """One error in a file."""
 
-    source: str
-    line: int
+    source: str  # The name of the file.
+    line: int  # 0 if unknown.
     key: str
-    what: Said
+    what: Said  # What is wrong.
     remedy: Said
 
     def __str__(self) -> str:
@@ -34,7 +35,7 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def said(self) -> Sentence:
-        """The whole sentence."""
+        """Return the complete localized message, including the location."""
         place = say("flaws.line-of", element=self.source, line=self.line) if self.line else self.source
         return say(
             "flaws.at",
@@ -44,12 +45,12 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def advice(self) -> Said:
-        """What is wrong and what to do, without the place."""
+        """Return the problem and the remedy, without the location."""
         return with_remedy(self.what, self.remedy)
 
 
 class SettingsError(Exception):
-    """The file cannot be used. `mistakes` holds all that was found, in the order of the file."""
+    """The file cannot be used. `mistakes` holds all errors that were found, in file order."""
 
     def __init__(self, mistakes: Sequence[Mistake]) -> None:
         self.mistakes = tuple(mistakes)
@@ -60,7 +61,7 @@ class SettingsError(Exception):
 
 
 def lines_of(text: str) -> dict[Path, int]:
-    """Line of each table and key, counted from 1."""
+    """Return the line number of each table and key, counted from 1."""
     lines: dict[Path, int] = {}
     counts: dict[Path, int] = {}
     place: Path = ()
@@ -76,13 +77,13 @@ def lines_of(text: str) -> dict[Path, int]:
 
 
 def line_of(path: Path, lines: Mapping[Path, int]) -> int:
-    """The line of a key, else that of its table; 0 if neither is found."""
+    """Return the line of a key, or else that of its table, or 0 if neither is found."""
     near = (place for length in range(len(path), 0, -1) for place in (path[:length], (*path[:length], 0)))
     return next((lines[place] for place in near if place in lines), 0)
 
 
 def key_text(path: Path) -> str:
-    """`nodes[1].address` for ("nodes", 0, "address"): people count from 1."""
+    """Format a key path for users, who count from 1: ("nodes", 0, "address") becomes `nodes[1].address`."""
     text = ""
     for part in path:
         text += f"[{part + 1}]" if isinstance(part, int) else f".{part}" if text else part

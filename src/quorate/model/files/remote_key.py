@@ -1,10 +1,11 @@
-"""The key file of a remote node: its name, and a key that is made of the cluster's and good for this node only.
+"""The key file of a remote node: its name, and a key that is derived from the cluster's and valid for this node only.
 
-Format: comment lines begin with "#"; then one line for each key, at most two:
+Comment lines begin with "#". There is one line for each key, and at most two:
 
     remote NAME EPOCH BASE64 CHECK
 
-EPOCH is that of the cluster's key. The cluster's key cannot be found from this one, nor another remote node's. Messages never show a key.
+EPOCH is that of the cluster's key. Neither the cluster's key nor another remote node's can be recovered from this one.
+Messages never show a key.
 """
 
 from __future__ import annotations
@@ -28,12 +29,15 @@ _LABEL = b"quorate remote node key 1\0"
 
 class RemoteKey(msgspec.Struct, frozen=True, kw_only=True):
     node: str
-    keys: tuple[AuthKey, ...]  # the newest first
+    keys: tuple[AuthKey, ...]  # Newest first.
 
 
 def derived(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
-    """The keys of a remote node, derived from the cluster's. HKDF's second step (RFC 5869) with one block: the cluster's secret is random
-    already."""
+    """Derive the keys of a remote node from the cluster's keys.
+
+    This is HKDF-Expand (RFC 5869) with one block. The extract step is not needed, because the cluster's secret is
+    already random.
+    """
     info = _LABEL + len(cluster.encode()).to_bytes(2, "big") + cluster.encode() + node.encode() + b"\1"
     made = (AuthKey(epoch=key.epoch, secret=hmac.digest(key.secret, info, "sha256")) for key in keys)
     return RemoteKey(node=node, keys=tuple(made))
@@ -49,7 +53,7 @@ def render(key: RemoteKey) -> str:
 
 
 def parse(text: str, source: str) -> RemoteKey:
-    """Read the key file of a remote node. Raises AuthKeyError: what, where, what to do."""
+    """Parse the key file of a remote node. Raises AuthKeyError with the location, the problem and the remedy."""
     found: list[tuple[str, AuthKey]] = []
     for number, line in enumerate(text.splitlines(), start=1):
         words = line.split()

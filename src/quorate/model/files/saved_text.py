@@ -1,7 +1,8 @@
-"""The text of a file as editors of all systems save it: UTF-8 with or without a byte order mark, UTF-16 or UTF-32 with one.
+"""Decode text files as editors on any system save them: UTF-8 with or without a byte order mark, or UTF-16 or UTF-32
+with one.
 
-What cannot be told for certain is refused with its cause. Line ends stay as they are. In a configuration (`text_of`), a character
-that nobody can see counts as the space that was meant, unless it stands in quotation marks or a comment.
+A file whose encoding is uncertain is refused, with the cause. Line endings are left unchanged. In a configuration
+(`text_of`), an invisible character is treated as the space that was meant, unless it is in a string or a comment.
 """
 
 from __future__ import annotations
@@ -14,39 +15,45 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
-_MARKS = (  # the longer ones first: that of UTF-32 begins like that of UTF-16
+_MARKS = (  # The longer marks come first, because that of UTF-32 begins like that of UTF-16.
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
     (codecs.BOM_UTF8, "utf-8-sig"),
 )
-_KEPT = lazy_pattern(  # texts of TOML in their four kinds of quotation marks, and comments
+_KEPT = lazy_pattern(  # Matches TOML's four kinds of strings, and comments, as `kept`.
     r"""(?P<kept>\"{3}[\s\S]*?\"{3}|'{3}[\s\S]*?'{3}|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\#[^\n]*)|[^"'\#]+|["']""",
     re.VERBOSE,
 )
 CONFIGURATION_BYTES_MAX = 1024 * 1024
-SECRET_EDGES = "\ufeff\r\n"  # as agents/alert/alerting.py has them
+SECRET_EDGES = "\ufeff\r\n"  # The same characters as in agents/alert/alerting.py.
 REMEDY = say("mistakes.save-as-utf8")
 
 
 class NotText(SaidError):
-    """What is wrong, as the end of a sentence that begins with the file; the remedy is `REMEDY`."""
+    """A file is not valid text. The message completes a sentence that begins with the file's name; the remedy is
+    `REMEDY`.
+    """
 
 
 def text_of(data: bytes) -> str:
-    """A configuration in TOML. Raises NotText."""
+    """Decode a TOML configuration. Raises NotText."""
     text = decoded(data)
     return text if text.isascii() else _KEPT.sub(lambda part: part[0] if part["kept"] else visible(part[0]), text)
 
 
 def secret_in(data: bytes) -> str:
-    """The secret in a file that holds only that, without what an editor leaves before and behind it. Raises NotText."""
+    """Return the secret in a file that holds nothing else, without the byte order mark and line breaks that editors
+    add. Raises NotText.
+    """
     return decoded(data).strip(SECRET_EDGES)
 
 
 def decoded(data: bytes, *, errors: str = "strict") -> str:
-    """Any text, as it is. Raises NotText. `errors`: for bytes that are not UTF-8, as `bytes.decode` has it."""
+    """Decode any text without altering it. Raises NotText. `errors` handles bytes that are not UTF-8, as in
+    `bytes.decode`.
+    """
     encoding = next((name for mark, name in _MARKS if data.startswith(mark)), "utf-8")
     if encoding == "utf-8" and b"\0" in data[:2]:
         raise NotText(say("mistakes.no-mark"))

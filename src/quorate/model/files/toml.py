@@ -1,8 +1,8 @@
-"""The reader of TOML files: bytes as text, text as plain values, and those as a typed value.
+"""Read TOML files in three steps: bytes to text, text to plain values, and those to a typed value.
 
-Each mistake has its line, its key and what to do. For `read` the shape is a msgspec Struct; what must fit together in it says `examine`,
-which gives (path, what is wrong, remedy) for each mistake. `path` is as in ("nodes", 0, "address"). quorate.toml has a table of keys in
-place of a shape (`model/settings/parser.py`).
+Every error has its line, its key and a remedy. `read` takes a msgspec Struct as the schema, and a function `validate`
+for the conditions between fields. That function yields (path, problem, remedy) for each error, with a path such as
+("nodes", 0, "address"). quorate.toml uses a table of keys instead of a Struct (`model/settings/parser.py`).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from . import saved_text
 from .mistakes import Path, key_text, line_of, lines_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
-MISTAKES_MAX = 100  # a file of the largest size can have so many that listing them takes seconds
+MISTAKES_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.
 CORRECT_IT = say("mistakes.correct-it")
 NAME_THE_FILE = say("mistakes.name-file")
 
@@ -34,7 +34,7 @@ _T = TypeVar("_T")
 
 
 class NotToml(ValueError):
-    """Text that cannot be parsed. The error's own text is the parser's; `mistake` is for people."""
+    """The text is not valid TOML. The exception's own message is the parser's, and `mistake` is the error for users."""
 
     def __init__(self, error: str, mistake: Mistake) -> None:
         super().__init__(error)
@@ -42,11 +42,11 @@ class NotToml(ValueError):
 
 
 class TooDeep(NotToml):
-    """Text with more lists or tables inside each other than the parser can follow."""
+    """The text nests lists or tables more deeply than the parser can follow."""
 
 
 def text_of(data: bytes, source: str, if_too_long: Said = NAME_THE_FILE) -> str:
-    """The text of a file as it was read (up to FILE_BYTES_MAX + 1 bytes of it). Raises SettingsError."""
+    """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
         raise SettingsError([_without_key(source, say("mistakes.too-long", most=FILE_BYTES_MAX), if_too_long)])
     try:
@@ -56,12 +56,12 @@ def text_of(data: bytes, source: str, if_too_long: Said = NAME_THE_FILE) -> str:
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:
-    """The plain values in a text, whatever its keys are. Raises NotToml."""
+    """Parse TOML into plain values, without checking the keys. Raises NotToml."""
     try:
         return tomllib.loads(text)
     except RecursionError as error:
         raise TooDeep(str(error), _without_key(source, say("mistakes.too-deep"), NAME_THE_FILE)) from None
-    except ValueError as error:  # a TOMLDecodeError, or a number of thousands of digits
+    except ValueError as error:  # A TOMLDecodeError, or a number with thousands of digits.
         where = re.search(r"at line (\d+), column (\d+)", str(error))
         line = int(where[1]) if where else text.count("\n") + 1
         what = say("mistakes.no-toml", error=re.sub(r"(?<!\s)\s*+\(at [^()]*\)", "", str(error)))
@@ -76,8 +76,10 @@ def read(
     *,
     remedy: Said = CORRECT_IT,
 ) -> _T:
-    """Read a TOML file into a value of type `kind`. Raises SettingsError with the first `MISTAKES_MAX` mistakes. `remedy`: for a value of
-    the wrong kind."""
+    """Read a TOML file into a value of type `kind`. Raises SettingsError with the first `ERRORS_MAX` errors.
+
+    `remedy` is the advice for a value of the wrong type.
+    """
     text = text_of(data, source)
     lines = lines_of(text)
 
@@ -108,7 +110,7 @@ def _without_key(source: str, what: Said, remedy: Said, line: int = 0) -> Mistak
     return Mistake(source=source, line=line, key="", what=what, remedy=remedy)
 
 
-_WORDS = {  # what stands there, and what to write
+_WORDS = {  # For each type: the message for finding such a value, and the advice for writing one.
     "int": (say("mistakes.is-whole"), say("mistakes.write-number")),
     "float": (say("mistakes.is-number"), say("mistakes.write-any-number")),
     "str": (say("mistakes.is-text"), say("mistakes.write-quoted")),
@@ -122,7 +124,7 @@ _BOUNDS = {">=": "mistakes.use-least", "<=": "mistakes.use-most", ">": "mistakes
 
 
 def _explained(error: str, kind: Any, remedy: Said) -> Finding:
-    """msgspec's words in those of people, with what may stand there instead."""
+    """Translate a msgspec validation error into a message for users, with the values that would be allowed."""
     what, _, where = error.partition(" - at `$")
     path: Path = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", where))
     meant = _meant(inspect.type_info(kind), path)
@@ -160,7 +162,7 @@ def _one_of(given: str, known: list[str]) -> Sentence | None:
 
 
 def _meant(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
-    """What the shape has at that path; None where it has nothing."""
+    """Return the type that the schema has at a path, or None if it has none."""
     for part in path:
         if isinstance(kind, inspect.StructType):
             kind = next((field.type for field in kind.fields if field.encode_name == part), None)
@@ -174,11 +176,11 @@ def _meant(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
 
 
 def _is_table(kind: inspect.Type | None) -> bool:
-    """An array of tables."""
+    """Return whether a type is an array of tables."""
     return isinstance(kind, inspect.VarTupleType | inspect.ListType) and isinstance(kind.item_type, inspect.StructType)
 
 
 def toml_text(text: str) -> str:
-    """The text in quotation marks, as TOML writes it."""
+    """Return the text as a quoted TOML string."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
     return '"' + "".join(char if char >= " " and char != "\x7f" else f"\\u{ord(char):04x}" for char in escaped) + '"'

@@ -1,4 +1,6 @@
-"""What processes and nodes of one cluster say to each other: requests and answers. Entries of the common log are in `model/entries`."""
+"""The requests and replies between the processes and nodes of a cluster. The entries of the replicated log are in
+`model/entries`.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +8,9 @@ import msgspec
 
 
 class RequestFields(msgspec.Struct, frozen=True, kw_only=True):
-    """What every request on the manager's socket carries (`protocol`)."""
+    """The fields of every request on the manager's socket (`protocol`)."""
 
     serial: int
-    user: str = ""  # set by a trusted proxy; empty: the peer's own
-    groups: tuple[str, ...] = ()  # of that user, by name: who names him says them, too
-    client: str = ""  # program name
+    user: str = ""  # Set by a trusted proxy; empty for the socket peer's own user.
+    groups: tuple[str, ...] = ()  # The names of that user's groups, which the proxy must supply too.
+    client: str = ""  # The name of the program.

@@ -1,7 +1,8 @@
-"""What the courier of a node is asked, and what it answers: secrets, what a report is made of, and whether other settings fit the node.
+"""The messages of the peer RPC service (the "courier"), through which a program asks other nodes to do something.
 
-Two ways carry these values. On the local socket (root only) a program asks its own node's courier, `PeerRequest` and `PeerAnswers`.
-Between nodes they ride as messages of the group `quorate.courier` on the cluster's own channel, `Ask`, `AnswerPiece` and `Offer`.
+The requests handle secrets, collect the files of a report, and check whether new settings suit a node. On the local
+socket (root only), a program sends a `PeerRequest` to its own node's service and gets `PeerAnswers`. Between the nodes,
+`Ask`, `AnswerPiece` and `Offer` are sent as messages of the group `quorate.courier` on the cluster's own channel.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ from quorate.model.state.history import TakeFork
 from quorate.model.words import in_words
 
 GROUP: Final = "quorate.courier"
-PIECE_BYTES: Final = 48 * 1024  # of an answer, in one message of the group
-ANSWER_BYTES_MAX: Final = 16 * 1024 * 1024  # of one node
+PIECE_BYTES: Final = 48 * 1024  # The size of one piece of an answer, which is one group message.
+ANSWER_BYTES_MAX: Final = 16 * 1024 * 1024  # Per node.
 FRAME_BYTES_MAX: Final = 64 * ANSWER_BYTES_MAX
 SOCKET_NAME: Final = "courier.sock"
 NOT_UP: Final = say("errands.not-up")
@@ -32,49 +33,46 @@ WENT_AWAY: Final = say("errands.went-away")
 
 
 class KeepSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="keep-secrets"):
-    """Keep these secrets. Answer: how many changed, as a number."""
+    """Store these secrets. The answer is the number of secrets that changed."""
 
     secrets: tuple[Secret, ...]
 
 
 class ReadSecret(msgspec.Struct, frozen=True, kw_only=True, tag="read-secret"):
-    """Read one secret. Answer: the value."""
+    """Read one secret. The answer is its value."""
 
     resource: str
     parameter: str
 
 
 class AllSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="all-secrets"):
-    """List all secrets. Answer: list of Secret, deletions too."""
+    """List all secrets. The answer is a list of Secret, including deletions."""
 
 
 class Collect(msgspec.Struct, frozen=True, kw_only=True, tag="collect"):
-    """What a report is made of on the node: name -> content. Times are wall seconds; `masks` are regular expressions for
-    names whose values are left out. `parts`: only these files, by the beginning of their names (empty: all)."""
+    """Collect the node's files for a report. The answer maps names to contents."""
 
-    since: int
+    since: int  # This and `until` are wall-clock seconds.
     until: int
-    masks: tuple[str, ...] = ()
+    masks: tuple[str, ...] = ()  # Regular expressions for the names whose values are masked.
     logs: tuple[str, ...] = ()
-    parts: tuple[str, ...] = ()
+    parts: tuple[str, ...] = ()  # Collect only the files whose names begin with one of these; empty for all.
 
 
 class Examine(msgspec.Struct, frozen=True, kw_only=True, tag="examine"):
-    """What `quorate doctor` wants to know of the node itself. Answer: `Examined`."""
+    """Check the node itself for `quorate doctor`. The answer is `Examined`."""
 
 
 class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
-    """What `quorate check` finds on a machine. `said`: what is wrong and the remedy, to be taken apart with `halves`. `lines`: the
-    commands to run, or the lines to write. `fatal`: the node cannot run. `is_refused`: who asked may not look there. `code`: as the
-    doctor has it. `text`: all of it in English, which is what nodes of earlier releases send and read."""
+    """A problem that `quorate check` finds on a machine."""
 
-    code: str = "machine"
+    code: str = "machine"  # The problem's code in `quorate doctor`.
     place: Said
-    text: str = ""
-    fatal: bool
-    lines: tuple[str, ...] = ()
-    said: Said = ""
-    is_refused: bool = False
+    text: str = ""  # The whole problem in English, which is what nodes of earlier releases send and read.
+    fatal: bool  # The node cannot run.
+    lines: tuple[str, ...] = ()  # The commands to run, or the lines to write.
+    said: Said = ""  # The localized problem and remedy, which `halves` separates.
+    is_refused: bool = False  # The requester was not permitted to check this.
 
     @property
     def severity(self) -> str:
@@ -82,13 +80,13 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def reason(self) -> str:
-        """The code of what is wrong; "" for a text."""
+        """Return the message code of the problem, or "" for plain text."""
         what, _ = halves(self.said)
         return what.code if isinstance(what, Sentence) else ""
 
     @property
     def whole(self) -> Said:
-        """The problem with its commands, in one sentence."""
+        """Return the problem together with its commands, as one message."""
         if not self.lines:
             return self.said or self.text
         if len(self.lines) == 1 and not halves(self.said)[1]:
@@ -99,60 +97,59 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.severity}: {in_words(self.place)}: {in_words(self.whole)}"
 
     def for_any_release(self) -> MachineProblem:
-        """The problem as it is sent to another node: with English texts, which any release can read."""
+        """Return the problem with English texts, so that a node of any release can read it."""
         return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.whole))
 
 
 class Examined(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's answer to `Examine`. `digest`: of the settings that must be equal. `wall_ms`: its clock at the end of the look, which has
-    taken `took_ms`. `tried`: fencings it has heard of. `zone`: its time zone, with the offsets from UTC of the coming year. `took`: how
-    long its agents have needed."""
+    """A node's answer to `Examine`."""
 
     version: str
-    digest: str
-    wall_ms: int
-    took_ms: int = 0
+    digest: str  # The digest of the settings that must be equal on all nodes.
+    wall_ms: int  # Its clock at the end of the check.
+    took_ms: int = 0  # How long the check took.
     problems: tuple[MachineProblem, ...] = ()
-    tried: dict[str, Tried] = {}
-    zone: str = ""
-    offsets: tuple[int, ...] = ()
-    took: dict[str, Took] = {}
+    tried: dict[str, Tried] = {}  # The fencing attempts that it knows of.
+    zone: str = ""  # Its time zone.
+    offsets: tuple[int, ...] = ()  # The zone's offsets from UTC in the coming year.
+    took: dict[str, Took] = {}  # How long its agents have taken.
     is_virtual: bool = False
-    watchdog_identity: str = ""  # as its driver reports it
-    renewal_gap_ms: int = 0  # as in its status
+    watchdog_identity: str = ""  # As its driver reports it.
+    renewal_gap_ms: int = 0  # As in its `StatusReply`.
 
 
 class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
-    """Ask whether a node could live by these settings. Answer: `Fitness`."""
+    """Ask whether a node could work with these settings. The answer is `Fitness`."""
 
     agreed: Agreed
 
 
 class Fitness(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's answer to `Fit`, in sentences without the node's name. `objections`: the change would cost this node its place. `keys`:
-    fingerprints of the cluster's keys that it has. `file`: what its quorate.toml says, None when that cannot be used. `is_behind`: nobody
-    has edited that file, it is written anew in a moment. `arbiters`: what is wrong with those that would be of no use to it; it stands in
-    `warnings`, too, for a node of an earlier release. `wall_ms`: its clock at the end of the look, which has taken `took_ms`."""
+    """A node's answer to `Fit`. The messages do not include the node's name."""
 
-    objections: tuple[str, ...] = ()
+    objections: tuple[str, ...] = ()  # The reasons why the change would cut this node off from the cluster.
     warnings: tuple[str, ...] = ()
+    # The problem of each arbiter that the node could not use. It is also in `warnings`, for nodes of earlier releases.
     arbiters: Mapping[str, str] = {}
-    keys: tuple[str, ...] = ()
-    file: Agreed | None = None
-    is_behind: bool = False
-    wall_ms: int = 0
-    took_ms: int = 0
+    keys: tuple[str, ...] = ()  # The fingerprints of the cluster keys that it has.
+    file: Agreed | None = None  # The settings in its quorate.toml; None if that file is unusable.
+    is_behind: bool = False  # That file was not edited, and is about to be rewritten.
+    wall_ms: int = 0  # Its clock at the end of the check.
+    took_ms: int = 0  # How long the check took.
 
 
 class Follow(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
-    """Write quorate.toml anew from these settings. Answer: whether it had to change."""
+    """Rewrite quorate.toml from these settings. The answer is whether it had to change."""
 
     agreed: Agreed
 
 
 class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
-    """Empty and stop this node, and take it out of the settings. Answer: what is against it, "" when it is done. It is
-    this very node that asks, so that word does not arrive."""
+    """Drain and stop this node, and remove it from the settings.
+
+    The answer is the reason why that is not possible, or "" when it is done. That last answer does not arrive, because
+    the node that asks is the one being stopped.
+    """
 
     node: str
     force: bool = False
@@ -164,7 +161,7 @@ Work = Union[
 
 
 class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """Work that some nodes are asked to do. `nodes` None: all."""
+    """A request for some nodes to do `work`. If `nodes` is None, all nodes are asked."""
 
     work: Work
     nodes: tuple[str, ...] | None = None
@@ -172,16 +169,15 @@ class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):
-    """One node's answer to an errand. `data`: msgpack of what the work answers with; `problem`: why there is none; `said`: the same as code
-    and fields, where it has them."""
+    """One node's answer to a request."""
 
-    problem: str = ""
-    data: bytes = b""
-    said: Sentence | None = None
+    problem: str = ""  # Why there is no result.
+    data: bytes = b""  # The result, in msgpack.
+    said: Sentence | None = None  # `problem` as a localized message, if it has one.
 
     @property
     def reason(self) -> str:
-        """The code of the problem; "" where it has none."""
+        """Return the message code of the problem, or "" if it has none."""
         what, _ = halves(self.said or "")
         return what.code if isinstance(what, Sentence) else ""
 
@@ -191,21 +187,23 @@ def refusal(said: Said) -> NodeAnswer:
 
 
 class PeerAnswers(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of an errand. `answers` by node, those that did not come with their problem; `node` is the one that was asked."""
+    """The result of a `PeerRequest`."""
 
-    node: str = ""
+    node: str = ""  # The node that received the request.
     problem: str = ""
-    answers: dict[str, NodeAnswer] = {}
+    answers: dict[str, NodeAnswer] = {}  # By node. A node that did not answer has an entry with the problem.
 
 
 class Ask(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):
+    """A request from one node's service to the services of `nodes`."""
+
     id: str
     nodes: tuple[str, ...]
     work: Work
 
 
 class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
-    """A piece of the sender's answer; the pieces come in order."""
+    """A piece of the sender's answer. The pieces arrive in order."""
 
     id: str
     is_last: bool
@@ -215,7 +213,9 @@ class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
 
 
 class Offer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
-    """What the sender has, when nodes came together: each keeps what is newer than its own."""
+    """The sender's secrets, which it sends when nodes have joined. Each receiver keeps those that are newer than its
+    own.
+    """
 
     secrets: tuple[Secret, ...]
 
@@ -234,7 +234,7 @@ def encode(value: object) -> bytes:
 
 
 def decode_parcel(data: bytes) -> Parcel:
-    """Decode a message between couriers. Raises msgspec.MsgspecError, as the others do."""
+    """Decode a message between the nodes' services. Raises msgspec.MsgspecError, as the other decoders do."""
     return decoded(_parcels, data)
 
 

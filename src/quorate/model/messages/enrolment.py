@@ -1,15 +1,13 @@
-"""How a new node gets its files from one that has them: the messages, the code, and what differs in the new node's file.
+"""The protocol by which a new node gets its configuration and key from an existing node (`quorate invite`).
 
 The two shake hands with the code (`quorate.base.handshake`); then everything is sealed:
 
-    new node                      node that invites
-    Proof            ->                                 whoever can seal this knows the code of a node, and comes from its address
-                     <-           Configuration         the file as it is there, whose code it is, which keys
-    Choice           ->                                 which node it is: nothing on its disk is against it
-                     <-           Key or Refusal        each node gets it once
-    Written          ->                                 both files are on the disk
-
-Decided here: spelling and reading of the code, and the new node's text. Nothing is read before it is known to be authentic.
+    new node           inviting node
+    Proof        ->                     the sender knows a node's code, and comes from that node's address
+                 <-    Configuration    the inviting node's file, the invited nodes, the key fingerprints
+    Choice       ->                     which node it is; nothing on its disk conflicts with that
+                 <-    Key or Refusal   each node gets the key once
+    Written      ->                     both files are on the disk
 """
 
 from __future__ import annotations
@@ -26,35 +24,36 @@ from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings
 from quorate.model.words import SaidError
 
-PORT: Final = 5405  # TCP; the links' usual number, which is UDP
-ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # the file, names of nodes, packing
+PORT: Final = 5405  # TCP. The links usually have the same number, with UDP.
+ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # The file, the node names, and the encoding overhead.
 REQUEST_BYTES_MAX: Final = 1024
 
-ALPHABET: Final = "abcdefghjkmnpqrstuvwxyz23456789"  # without i, l, o, 0 and 1, which are taken for each other
+ALPHABET: Final = "abcdefghjkmnpqrstuvwxyz23456789"  # Without i, l, o, 0 and 1, which are easily confused.
 CODE_LETTERS: Final = 28  # 138 bits
 _GROUP = 4
 
 
 class Proof(msgspec.Struct, frozen=True, kw_only=True, tag="proof"):
-    """A message that says nothing but that the sender knows the code."""
+    """An empty message, which proves that the sender knows the code."""
 
 
 class Configuration(msgspec.Struct, frozen=True, kw_only=True, tag="configuration"):
-    """The settings that an invited node gets. `text`: quorate.toml as it is on the inviting node. `keys`: fingerprints, to compare with a
-    key that is there. `wall_ms`: the inviting node's clock; 0: a version that does not tell."""
+    """The settings that an invited node gets."""
 
-    text: str
+    text: str  # The inviting node's quorate.toml.
     invited: tuple[str, ...]
-    keys: tuple[str, ...]
-    wall_ms: int = 0
+    keys: tuple[str, ...]  # The key fingerprints, for comparing with a key that the new node already has.
+    wall_ms: int = 0  # The inviting node's clock; 0 from a version that does not send it.
 
 
 class Choice(msgspec.Struct, frozen=True, kw_only=True, tag="choice"):
+    """The new node says which of the invited nodes it is."""
+
     node: str
 
 
 class Key(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
-    """The cluster's key for an invited node. `text`: the key file."""
+    """The cluster's key for an invited node. `text` is the key file."""
 
     text: str
 
@@ -63,14 +62,16 @@ class Key(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
 
 
 class Refusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
-    """The inviting node refuses, and says why. `addresses`: those from which the node may come; it did not."""
+    """The inviting node refuses, and says why. `addresses` are the allowed source addresses, if the node came from
+    another.
+    """
 
     why: str
     addresses: tuple[str, ...] = ()
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True, tag="written"):
-    """The new node has its files."""
+    """The new node has written its files."""
 
 
 Message = Union[Proof, Configuration, Choice, Key, Refusal, Written]
@@ -87,13 +88,15 @@ def decode(data: bytes) -> Message:
 
 
 def new_code(choose: Callable[[str], str]) -> str:
-    """`choose` takes one letter of a text by chance (`secrets.choice`)."""
+    """Return a new invitation code. `choose` picks a random character of a string (`secrets.choice`)."""
     letters = "".join(choose(ALPHABET) for _ in range(CODE_LETTERS))
     return "-".join(letters[at : at + _GROUP] for at in range(0, CODE_LETTERS, _GROUP))
 
 
 def read_code(typed: str) -> bytes:
-    """The same for every way to type it. Raises SaidError for what cannot be a code."""
+    """Return the canonical form of a typed code, ignoring case, spaces and dashes. Raises SaidError if it is not a
+    valid code.
+    """
     letters = re.sub(r"[\s-]", "", typed).lower()
     if wrong := sorted({letter for letter in letters if letter not in ALPHABET}):
         raise SaidError(say("enrolment.no-letter", letters=tuple(wrong)))
@@ -103,8 +106,10 @@ def read_code(typed: str) -> bytes:
 
 
 def text_for(text: str, changes: Mapping[str, str]) -> str:
-    """`text` with other values for `node` and places at the top of the file; what has no line yet gets one below `node`.
-    Raises SaidError where `node` has no line of its own."""
+    """Return `text` with new values for `node` and for the paths at the top of the file.
+
+    A key that has no line yet gets one below `node`. Raises SaidError if `node` has no line of its own.
+    """
     lines = text.splitlines()
     places = lines_of(text)
     if ("node",) not in places:
@@ -125,6 +130,6 @@ def text_for(text: str, changes: Mapping[str, str]) -> str:
 
 
 def nodes_here(settings: Settings, names: tuple[str, ...], is_local: Callable[[str], bool]) -> list[str]:
-    """The nodes among `names` that have an address of this machine."""
+    """Return the nodes among `names` that have an address of this machine."""
     links = [link for link in settings.links if not isinstance(link, SerialLink)]
     return [name for name in names if any(name in link.addresses and is_local(link.addresses[name]) for link in links)]

@@ -1,8 +1,11 @@
-"""Requests and replies on the manager's Unix socket (`RUN_DIR/manager.sock`).
+"""The requests and replies on the manager's Unix socket (`RUN_DIR/manager.sock`).
 
-Frames: 4 bytes length, big endian, then one msgpack value. A connection carries any number of requests; replies bear
-the request's `serial`. The server checks the peer's credentials (SO_PEERCRED): root, and members of the group haclient;
-the tool server, running as root, passes the real user on in `user`. Exit codes are Pacemaker's (`model.reports`).
+A frame is a 4-byte big-endian length, followed by one msgpack value. A connection carries any number of requests, and
+each reply has its request's `serial`. The server checks the peer's credentials (SO_PEERCRED), and admits root and
+members of the group haclient. The tool server runs as root, and passes the real user in `user`. Exit codes are
+Pacemaker's (`model.reports`).
+
+Fields named `said` hold the localized form (a code with fields) of the English text beside them, if it has one.
 """
 
 from __future__ import annotations
@@ -36,50 +39,50 @@ class CibQuery(_Request, frozen=True, kw_only=True, tag="cib-query"):
 
 
 class CibChange(_Request, frozen=True, kw_only=True, tag="cib-change"):
-    """A configuration (or status) operation as in `model.cib.Operation`. `request`: client-made id, so that a client
-    whose answer was lost can ask with `Fate`. `forced`: write without quorum, as a named fork. `command`: what was typed, without
-    secrets, for the history."""
+    """An operation on the configuration or the status, as in `model.cib.Operation`."""
 
-    request: str
+    request: str  # An ID chosen by the client, so that it can ask with `Fate` if the reply is lost.
     kind: str
     section: str | None = None
     xpath: str | None = None
     xml: bytes | None = None
     allow_create: bool = False
-    forced: bool = False
-    command: str = ""
+    forced: bool = False  # Write without quorum, which creates a named fork of the configuration.
+    command: str = ""  # The command as it was typed, without secrets, for the history.
 
 
 class AttributeSet(_Request, frozen=True, kw_only=True, tag="attribute-set"):
-    """Transient attribute. `value` None deletes. "++", "+=N", "value++" are understood. `node` None: this node."""
+    """Set or delete a transient node attribute."""
 
     request: str
     name: str
-    value: str | None
-    node: str | None = None
+    value: str | None  # None deletes it. "++", "+=N" and "value++" are supported.
+    node: str | None = None  # None for this node.
     set_type: str = "instance_attributes"
     set_id: str | None = None
     pattern: bool = False
     private: bool = False
-    delay_ms: int = 0  # dampening
-    wait: bool = True  # until it is applied here
+    delay_ms: int = 0  # The dampening delay.
+    wait: bool = True  # Reply only once the change is applied on this node.
 
 
 class AttributeQuery(_Request, frozen=True, kw_only=True, tag="attribute-query"):
-    """Reply: `AttributeReply`. `node` None: this node; "" all nodes."""
+    """Read a transient attribute. The reply is an `AttributeReply`. `node` is None for this node, or "" for all nodes."""
 
     name: str
     node: str | None = None
 
 
 class StatusQuery(_Request, frozen=True, kw_only=True, tag="status"):
-    """Everything a monitor shows, in one consistent reply: `StatusReply`."""
+    """Request everything that a monitor shows, in one consistent `StatusReply`."""
 
     cib: bool = True
 
 
 class FenceAsked(_Request, frozen=True, kw_only=True, tag="fence"):
-    """stonith_admin --fence/--reboot/--unfence. Reply when done or failed, within `timeout_ms`."""
+    """stonith_admin --fence, --reboot or --unfence. The reply comes when the action has succeeded or failed, within
+    `timeout_ms`.
+    """
 
     request: str
     target: str
@@ -90,7 +93,9 @@ class FenceAsked(_Request, frozen=True, kw_only=True, tag="fence"):
 
 
 class FenceConfirmed(_Request, frozen=True, kw_only=True, tag="confirm"):
-    """stonith_admin --confirm: the operator's word that the node is off. `forced`: also while something shows that it is alive."""
+    """stonith_admin --confirm: the operator confirms that the node is off. `forced` accepts that despite signs that it
+    is alive.
+    """
 
     request: str
     target: str
@@ -98,13 +103,13 @@ class FenceConfirmed(_Request, frozen=True, kw_only=True, tag="confirm"):
 
 
 class FenceDevices(_Request, frozen=True, kw_only=True, tag="fence-devices"):
-    """Registered devices; those that can fence `target` if given. Reply: `Reply.data` = list of names."""
+    """List the registered fence devices, or those that can fence `target`. `Reply.data` is a list of names."""
 
     target: str | None = None
 
 
 class FenceHistory(_Request, frozen=True, kw_only=True, tag="fence-history"):
-    """What was fenced, the oldest first. `clear`: forget what is over (of `target`, or of all) on every node."""
+    """List the fencing history, oldest first. `clear` deletes the finished entries (of `target`, or all) on every node."""
 
     target: str | None = None
     clear: bool = False
@@ -123,7 +128,7 @@ class ClearHistory(_Request, frozen=True, kw_only=True, tag="clear-history"):
 
 
 class ResourceFail(_Request, frozen=True, kw_only=True, tag="fail"):
-    """crm_resource --fail: report a failure of the resource on the node as if its monitor had."""
+    """crm_resource --fail: report a failure of the resource on the node, as if its monitor had failed."""
 
     request: str
     resource: str
@@ -137,53 +142,61 @@ class NodeRemove(_Request, frozen=True, kw_only=True, tag="node-remove"):
 
 
 class Shutdown(_Request, frozen=True, kw_only=True, tag="shutdown"):
-    """Empty this node (`node` None) or another and leave cleanly."""
+    """Drain a node and make it leave the cluster cleanly. `node` is None for this node."""
 
     request: str
     node: str | None = None
 
 
 class TakeoverAsked(_Request, frozen=True, kw_only=True, tag="takeover"):
-    """A person's word about a lost node, once for each boot of it: `now` or `no`. `boot_id` "": of the boot that this node
-    knows of. `by`: who has said it (from a trusted proxy; empty: the user of the request). `forced`: also while something shows that
-    the node is alive."""
+    """An operator's decision whether the services of a lost node may fail over, made once for each boot of the node."""
 
     request: str
     node: str
-    word: str
-    boot_id: str = ""
-    by: str = ""
-    once: bool = False  # an id that is known already is refused, not answered with what became of it
-    loss: int = 0  # which loss of the node is meant; 0: the present one
-    forced: bool = False
+    word: str  # The decision: "now" or "no".
+    boot_id: str = ""  # "" for the boot that this node knows of.
+    by: str = ""  # Who decided, from a trusted proxy; empty for the user of the request.
+    once: bool = False  # Refuse a request ID that is already known, instead of replying with its outcome.
+    loss: int = 0  # Which loss of the node is meant; 0 for the current one.
+    forced: bool = False  # Accept the decision despite signs that the node is alive.
 
 
 class ArbitersQuery(_Request, frozen=True, kw_only=True, tag="arbiters"):
-    """What each arbiter has said, as this node knows it. Reply: data = table of plain values."""
+    """Request each arbiter's last answer, as this node knows it. `Reply.data` is a table of plain values."""
 
 
 class TroublesQuery(_Request, frozen=True, kw_only=True, tag="troubles"):
-    """What this node has noticed on the network lately and is not known to be over. Reply: `TroublesReply`, from the manager's
-    process."""
+    """Request the recent network problems of this node that are not known to be resolved.
+
+    The manager's process answers with a `TroublesReply`.
+    """
 
 
 class AnswerGiven(_Request, frozen=True, kw_only=True, tag="answer"):
-    """The token that a person has sent back as the answer to an alert; it is checked by the manager's process. Reply rc 0:
-    it is done; else nothing was done, with data {"code": "forged" | "malformed" | "foreign" | "late" | "used" | "refused"}."""
+    """Submit the token that an operator has sent back in answer to an alert. The manager's process checks it.
+
+    A reply with rc 0 means that it was executed. Otherwise nothing was done, and the data is {"code": "forged" |
+    "malformed" | "foreign" | "late" | "used" | "refused"}.
+    """
 
     token: str
 
 
 class AnswerQuery(_Request, frozen=True, kw_only=True, tag="answer-query"):
-    """What a token would answer; nothing is done. Reply rc 0: the cluster has signed it, with data {"word": str, "target": str}; else as
-    for `AnswerGiven`."""
+    """Ask what an answer token would decide, without executing it.
+
+    A reply with rc 0 means that the cluster has signed it, and the data is {"word": str, "target": str}. Other replies
+    are as for `AnswerGiven`.
+    """
 
     token: str
 
 
 class AlertRaised(_Request, frozen=True, kw_only=True, tag="alert"):
-    """Send an event from this node through the configured alerts. `kind`: one of `model.alerts.OWN_KINDS`; "test" goes to
-    everybody. Reply: data {"recipients": number}."""
+    """Send an event from this node through the configured alerts. The reply's data is {"recipients": number}.
+
+    `kind` is one of `model.alerts.OWN_KINDS`; "test" goes to all recipients.
+    """
 
     kind: str = "test"
     task: str = "test"
@@ -191,25 +204,31 @@ class AlertRaised(_Request, frozen=True, kw_only=True, tag="alert"):
 
 
 class Fate(_Request, frozen=True, kw_only=True, tag="fate"):
-    """What became of a request. Reply rc 0 with data {"known": bool, "rc": int, "message": str}."""
+    """Ask for the outcome of an earlier request. The reply has rc 0 and the data {"known": bool, "rc": int, "message":
+    str}.
+    """
 
     request: str
 
 
 class WaitIdle(_Request, frozen=True, kw_only=True, tag="wait-idle"):
-    """Reply once the DC has nothing left to do (crm_resource --wait), or rc 124 after `timeout_ms`."""
+    """Reply once the DC is idle (crm_resource --wait), or with rc 124 after `timeout_ms`."""
 
     timeout_ms: int
 
 
 class Metadata(_Request, frozen=True, kw_only=True, tag="metadata"):
-    """An agent's metadata XML (data: bytes), from the executor's cache. agent: "ocf:heartbeat:IPaddr2"."""
+    """Request the metadata XML of an agent, such as "ocf:heartbeat:IPaddr2", from the executor's cache. `Reply.data` is
+    bytes.
+    """
 
     agent: str
 
 
 class Agents(_Request, frozen=True, kw_only=True, tag="agents"):
-    """Lists for crm_resource --list-agents, --list-ocf-providers, --list-standards: data = list of names."""
+    """Request a list for crm_resource --list-agents, --list-ocf-providers or --list-standards. `Reply.data` is a list
+    of names.
+    """
 
     standard: str | None = None
     provider: str | None = None
@@ -217,7 +236,9 @@ class Agents(_Request, frozen=True, kw_only=True, tag="agents"):
 
 
 class Subscribe(_Request, frozen=True, kw_only=True, tag="subscribe"):
-    """Subscribe to changes: from now on `Changed` values are sent on this connection (at most one per 50 ms, coalesced)."""
+    """Subscribe to changes. From now on, `Changed` values are sent on this connection, coalesced to at most one per 50
+    ms.
+    """
 
 
 Request = Union[
@@ -252,14 +273,14 @@ Request = Union[
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True, tag="reply"):
-    """The manager's reply to a request. `rc`: Pacemaker exit code. `message`: one sentence for people when rc is not 0; `said`: the same as
-    code and fields, where it has them. `data`: as the request says; for CibQuery the XML (bytes); for CibChange {"version": [a, e, n]}."""
+    """The manager's reply to a request."""
 
     serial: int
-    rc: int = 0
-    message: str = ""
+    rc: int = 0  # A Pacemaker exit code.
+    message: str = ""  # One sentence for the user if `rc` is not 0.
+    # As the request describes. For CibQuery it is the XML (bytes), and for CibChange {"version": [a, e, n]}.
     data: Any = None
-    said: Sentence | None = None
+    said: Sentence | None = None  # `message` as a localized message.
 
 
 class AttributeValue(msgspec.Struct, frozen=True, kw_only=True):
@@ -276,7 +297,7 @@ class AttributeReply(msgspec.Struct, frozen=True, kw_only=True, tag="attributes"
 
 
 class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """A fencing action, past or pending. state: "pending" | "success" | "failed"; times in wall seconds."""
+    """A past or pending fencing action. Times are in wall-clock seconds."""
 
     id: str
     target: str
@@ -285,14 +306,14 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
     client: str
     executor: str
     device: str
-    state: str
+    state: str  # "pending", "success" or "failed".
     reason: str
     cause: str
     began_at: int
     ended_at: int
-    boot_id: str = ""  # of the target, as it was asked for
-    said_cause: Sentence | None = None  # the cause and the reason with their codes, where they have any
-    said_reason: Sentence | None = None
+    boot_id: str = ""  # The target's boot ID in the request.
+    said_cause: Sentence | None = None  # `cause` as a localized message.
+    said_reason: Sentence | None = None  # `reason` as a localized message.
 
     @property
     def why(self) -> Said:
@@ -300,7 +321,7 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def outcome(self) -> Said:
-        """Why it has failed."""
+        """Return why the action failed."""
         return readable(self.said_reason, self.reason)
 
 
@@ -313,75 +334,71 @@ class LinkState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager knows of one node. `presence`: by the log, the name of a `core.quorum.conditions.Presence` in lower case.
-    `lost_at`: wall seconds at which this node missed it; 0: it is not lost. `knows_remotes`: False for a member whose release does not know
-    remote nodes. `knows_handovers`: False for one that does not know when an engine or manager is replaced by `quorate reload`.
-    `knows_drills`: whether it can be asked what it could start."""
+    """What the manager knows about one node."""
 
     id: int
     name: str
-    in_view: bool  # the node is up
-    manager: bool  # its manager is a member
+    in_view: bool  # The node is up.
+    manager: bool  # Its manager is a member.
     synced: bool
     boot_id: str
     feature_set: str
     votes: int
-    presence: str = ""
-    lost_at: int = 0
-    knows_remotes: bool = True
+    presence: str = ""  # The name of a `core.quorum.conditions.Presence` in lower case, according to the log.
+    lost_at: int = 0  # The wall-clock second at which this node lost it; 0 if it is not lost.
+    knows_remotes: bool = True  # Its release supports remote nodes.
+    # Its release recognizes an engine or manager being replaced by `quorate reload`.
     knows_handovers: bool = False
-    knows_drills: bool = False
+    knows_drills: bool = False  # It can be asked which services it could start.
 
 
 class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
-    """What the manager knows of one arbiter. `granted`: its word counts for this side at present. `last`: its last answer to this node
-    (`model.arbiters.Verdict`); "" where it was not asked, or only postpones. `said`: the detail with its code, where it has one."""
+    """What the manager knows about one arbiter."""
 
     name: str
     kind: str
-    granted: bool
+    granted: bool  # Its grant or consent currently counts for this partition.
+    # Its last answer to this node (`model.arbiters.Verdict`); "" if it was not asked, or only postpones.
     last: str = ""
     detail: str = ""
-    said: Sentence | None = None
+    said: Sentence | None = None  # `detail` as a localized message.
 
 
 class OpenQuestion(msgspec.Struct, frozen=True, kw_only=True):
-    """Something about a node that only a person can decide. `words`: what can be said: `now` and `no` with `TakeoverAsked`, `off` with
-    `FenceConfirmed`. `until`: wall seconds at which it is decided without a person; 0: never. `text`: what waits for it."""
+    """A decision about a node that only an operator can make."""
 
     id: str
     node: str
+    # The possible answers: `now` and `no` with `TakeoverAsked`, and `off` with `FenceConfirmed`.
     words: tuple[str, ...]
-    text: str
+    text: str  # What is waiting for the decision.
     boot_id: str = ""
     loss: int = 0
-    until: int = 0
+    until: int = 0  # The wall-clock second at which it is decided automatically; 0 for never.
 
 
 class Loss(msgspec.Struct, frozen=True, kw_only=True):
-    """A node was lost, by the log of this node. Times in wall seconds, 0: not yet. `word`: the last that a person has said about its
-    takeover, "now" or "no", and `by` whom. `lapsed_at`: since then it counts as off without fencing."""
+    """The loss of a node, according to this node's log. Times are in wall-clock seconds, and 0 means not yet."""
 
     node: str
     boot_id: str
     loss: int
     lost_at: int
-    word: str = ""
-    by: str = ""
-    said_at: int = 0
-    lapsed_at: int = 0
+    word: str = ""  # An operator's last decision about the failover: "now" or "no".
+    by: str = ""  # Who made that decision.
+    said_at: int = 0  # When it was made.
+    lapsed_at: int = 0  # Since then the node counts as off without fencing.
     back_at: int = 0
 
 
 class Waiting(msgspec.Struct, frozen=True, kw_only=True):
-    """Why the cluster, or what a lost node held, waits. `text`: a sentence that names `command`, which ends it, if there is one.
-    `stops_all`: nothing at all is started here meanwhile. `said`: the sentence as code and fields."""
+    """Why the cluster, or the services of a lost node, are waiting."""
 
     code: str
-    text: str
-    command: str = ""
-    stops_all: bool = False
-    said: Sentence | None = None
+    text: str  # A sentence that names `command`, if there is one.
+    command: str = ""  # The command that ends the wait.
+    stops_all: bool = False  # No resource at all is started here meanwhile.
+    said: Sentence | None = None  # `text` as a localized message.
 
 
 class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
@@ -390,17 +407,14 @@ class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     promise: Promise
     failover_ms: (
-        int  # from the loss of the node until its services may start elsewhere without a fence device; 0: never
+        # The time from the loss of the node until its services may start elsewhere without a fence device; 0 for never.
+        int
     )
-    is_assumed: bool  # the node has not stated it, and follows the options as earlier releases do
+    is_assumed: bool  # The node has not stated it, and follows the cluster options as earlier releases do.
 
 
 class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply"):
-    """`rights` in {"keep", "fence", "write", "take-over"}; `banners`: sentences that must stand at the top of any
-    status (fencing switched off, no arbiter, forked configuration, ...), the texts of `waiting` among them. `sentences`: the same
-    as codes and fields, in the same order; empty from a node that has none.
-    `key_epoch`: the newest that the engine accepts (0: not known, or another's key); `keys_behind`: nodes that are not known
-    to use it, while the key is being changed."""
+    """The reply to `StatusQuery`: the state of the cluster as this node sees it."""
 
     serial: int
     rc: int = 0
@@ -415,42 +429,49 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     quorate: bool = False
     votes: int = 0
     expected_votes: int = 0
+    # The partition's permissions, out of "keep", "fence", "write" and "take-over".
     rights: tuple[str, ...] = ()
     view: tuple[int, int, int] = (0, 0, 0)
     epoch: int = 0
     nodes: tuple[NodeFacts, ...] = ()
     links: tuple[LinkState, ...] = ()
     fences: tuple[FenceRecord, ...] = ()
+    # The warnings for the top of any status display (fencing disabled, no arbiter, forked configuration, ...),
+    # including the texts of `waiting`.
     banners: tuple[str, ...] = ()
     controller_state: str = ""  # Pacemaker's names: S_IDLE, S_TRANSITION_ENGINE, S_NOT_DC, ...
     configuration_synced: bool = False
+    # The newest key epoch that the engine accepts; 0 if unknown, or if the key is not quorate's.
     key_epoch: int = 0
-    keys_behind: tuple[str, ...] = ()
+    keys_behind: tuple[str, ...] = ()  # During a key rotation, the nodes that are not known to use that epoch.
     waiting: tuple[Waiting, ...] = ()
     arbiters: tuple[ArbiterState, ...] = ()
     questions: tuple[OpenQuestion, ...] = ()
+    # `banners` as localized messages, in the same order; empty from a node that has none.
     sentences: tuple[Sentence, ...] = ()
-    losses: tuple[Loss, ...] = ()  # the last ones, the oldest first
-    polled: tuple[str, ...] = ()  # services of this node of whose end it learns by their next monitor only
+    losses: tuple[Loss, ...] = ()  # The most recent losses, oldest first.
+    polled: tuple[str, ...] = ()  # This node's services whose exit is detected only by their next monitor.
     slow: tuple[
         tuple[str, Sentence], ...
-    ] = ()  # resources of which an action takes long on this node, with what it waits for
-    usage: tuple[NodeUsage, ...] = ()  # of the members that tell it
-    updates: Updates | None = None  # None: not for this user, or a release that knows none
-    update_stands: bool = False  # a node may act on them: they are committed, and all members know them
-    won: tuple[tuple[str, Won], ...] = ()  # in the store of two nodes, by the nodes that are up or may be
-    promises: tuple[NodePromise, ...] = ()  # empty in a cluster without watchdog and arbiter
-    renewal_gap_ms: int = 0  # the longest time without a renewal while this node was serving, since its feeder started
+    ] = ()  # The resources with a slow action on this node, each with what it is waiting for.
+    usage: tuple[NodeUsage, ...] = ()  # Of the members that report it.
+    updates: Updates | None = None  # None if this user may not see it, or from a release without updates.
+    # A node may act on `updates`, because they are committed and all members know them.
+    update_stands: bool = False
+    # What the nodes that are or may be up have won in the store of a two-node cluster.
+    won: tuple[tuple[str, Won], ...] = ()
+    promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
+    # The longest time without a renewal while this node was serving, since its watchdog feeder started.
+    renewal_gap_ms: int = 0
 
 
 class Trouble(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that this node has noticed on the network. `code` and `text` as in the log; `at`: wall seconds of the last time. `peer`,
-    `link`: "" where it is not about one."""
+    """A network problem that this node has noticed. `code` and `text` are as in the log."""
 
     code: str
     text: str
-    at: int
-    peer: str = ""
+    at: int  # When it last occurred, in wall-clock seconds.
+    peer: str = ""  # This and `link` are "" if the problem does not concern one.
     link: str = ""
 
 
@@ -460,12 +481,12 @@ class TroublesReply(msgspec.Struct, frozen=True, kw_only=True, tag="troubles-rep
 
 
 class Changed(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
-    """The notice to a subscriber that something has changed. `beside`: grows with each change of what the version does not count: rights,
-    links, arbiters, fencing, open questions."""
+    """The notification to a subscriber that something has changed."""
 
     version: tuple[int, int, int]
     view: tuple[int, int, int]
     idle: bool
+    # Grows with each change that `version` does not count: permissions, links, arbiters, fencing and open questions.
     beside: int = 0
 
 

@@ -1,7 +1,8 @@
-"""What a remote node and the manager that serves its connection tell each other (docs/decisions/0190).
+"""The messages between a remote node and the manager that serves its connection, its *host* (docs/decisions/0190).
 
-The remote node speaks first (`Here`), the manager begins the session (`Begin`), and the remote node takes it (`Ready`) or not
-(`CallerRefused`). Then entries of the log go there, results come back, and so do the questions of commands that are called there.
+The remote node speaks first (`Here`). The manager begins the session (`Begin`), and the remote node accepts it
+(`Ready`) or refuses (`CallerRefused`). After that, log entries go to the remote node, and results come back, as do the
+requests of commands that are run there.
 """
 
 from __future__ import annotations
@@ -18,54 +19,59 @@ from quorate.model.untrusted import decode_bounded
 
 from . import protocol
 
-VERSION = 1  # both sides speak the lower of theirs
-PORT = 3121  # Pacemaker Remote's
-FIRST_CLIENT = 1 << 40  # numbers of the manager's clients on remote nodes; those of its own socket have lower ones
+VERSION = 1  # Both ends use the lower of their versions.
+PORT = 3121  # The same as Pacemaker Remote.
+# The manager's clients on remote nodes are numbered from here; those of its own socket have lower numbers.
+FIRST_CLIENT = 1 << 40
 
 Given = Union[ActionRequest, ActionCancel, HistoryCleared]
 
 
 class Here(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
-    """The remote node's first message. `run`: of this run of `quorate remote`; another one knows nothing of what the former was doing.
-    `is_new`: no cluster node has served it yet."""
+    """The remote node's first message."""
 
     version: int
     node: str
     boot_id: str
+    # Identifies this run of `quorate remote`. A new run knows nothing of what the previous one was doing.
     run: str
     release: str = ""
-    is_new: bool = False
+    is_new: bool = False  # No cluster node has served it yet.
 
 
 class How(enum.Enum):
     """Why a session begins."""
 
-    START = "start"  # the cluster looks for everything anew, so that monitors of before end
-    MOVE = "move"  # from another host, while all runs on
-    RESUME = "resume"  # after an interruption, unless another host has come meanwhile
+    START = "start"  # The cluster probes everything again, so earlier monitors are cancelled.
+    MOVE = "move"  # The connection moves from another host, and everything keeps running.
+    RESUME = "resume"  # After an interruption, unless another host has connected meanwhile.
 
 
 class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
-    """The manager begins a session. `host`: the cluster node. `token`: the epoch of its log; a session with an older one is not taken."""
+    """The manager begins a session."""
 
     version: int
-    host: str
-    token: int
+    host: str  # The name of the cluster node.
+    token: int  # The epoch of its log. A session with an older one is refused.
     how: How
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
-    """The session stands. What the log has not taken yet follows."""
+    """The session is established. The results that the log has not recorded yet follow."""
 
 
 class CallerRefused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
-    """The remote node refuses a caller, or the former host when another one has come. `why`: a sentence. The connection ends."""
+    """The remote node refuses a caller, or drops the previous host for a new one, and closes the connection. `why` is a
+    sentence.
+    """
 
     why: str
 
 
 class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
-    """What the host has the right to now: asked at the moment in which an action begins. `token`: the present one, as in `Begin`."""
+    """The host's current permissions, which are checked at the moment when an action begins. `token` is the current
+    one, as in `Begin`.
+    """
 
     token: int
     keep: bool
@@ -74,37 +80,39 @@ class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
 
 
 class Committed(msgspec.Struct, frozen=True, kw_only=True, tag="committed"):
-    """An entry of the log that concerns this node. The same may come again after an interruption; it is done once."""
+    """A log entry that concerns this node. It may be sent again after an interruption, but is executed once."""
 
     entry: Given
 
 
 class ActionOutcome(msgspec.Struct, frozen=True, kw_only=True, tag="outcome"):
-    """The result of an action, told until it is `Recorded`."""
+    """The result of an action. It is resent until it is `Recorded`."""
 
     entry: ActionResult
 
 
 class Recorded(msgspec.Struct, frozen=True, kw_only=True, tag="recorded"):
-    """The log has this result."""
+    """The log has recorded this result."""
 
     entry: ActionResult
 
 
 class Secrets(msgspec.Struct, frozen=True, kw_only=True, tag="secrets"):
-    """Values that the entries after it name as `lrm://`."""
+    """The values that the following entries refer to as `lrm://`."""
 
     secrets: tuple[Secret, ...]
 
 
 class Keys(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
-    """The key file that this remote node is to have from now on: the cluster's key is being changed."""
+    """The new key file of this remote node, which is sent during a rotation of the cluster's key."""
 
     text: str
 
 
 class Question(msgspec.Struct, frozen=True, kw_only=True, tag="question"):
-    """A command on the remote node asks the cluster. `client`: the remote node's number for it."""
+    """A request to the cluster from a command on the remote node. `client` is the remote node's number for that
+    command.
+    """
 
     client: int
     uid: int
@@ -114,18 +122,20 @@ class Question(msgspec.Struct, frozen=True, kw_only=True, tag="question"):
 
 
 class Gone(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
-    """Nobody waits for an answer any more."""
+    """A client on the remote node no longer waits for its answer."""
 
     client: int
 
 
 class Answered(msgspec.Struct, frozen=True, kw_only=True, tag="answered"):
+    """The manager's answer to a `Question`."""
+
     client: int
     answer: protocol.Answer
 
 
 class Leaving(msgspec.Struct, frozen=True, kw_only=True, tag="leaving"):
-    """`quorate remote` was told to stop: the cluster is to move what runs here."""
+    """`quorate remote` was asked to stop, so the cluster should move its resources away."""
 
 
 class End(msgspec.Struct, frozen=True, kw_only=True, tag="end"):
@@ -133,7 +143,7 @@ class End(msgspec.Struct, frozen=True, kw_only=True, tag="end"):
 
 
 class Poke(msgspec.Struct, frozen=True, kw_only=True, tag="poke"):
-    """A sign of life, from either side."""
+    """A keepalive, from either end."""
 
 
 ToRemote = Union[Begin, Allowed, Committed, Recorded, Secrets, Keys, Answered, End, Poke]

@@ -11,6 +11,8 @@ from . import RequestFields, protocol
 
 
 class RequestRights(msgspec.Struct, frozen=True, kw_only=True):
+    """One type of request, with its description and how far a restricted member may use it."""
+
     request: type[RequestFields]
     what: str
     share: Share = Share.NOTHING
@@ -24,7 +26,10 @@ OPEN_TO_RESTRICTED = tuple(row.request for row in ROWS if row.share is not Share
 
 
 def granted(row: RequestRights) -> tuple[str, str, str, str, str]:
-    """What a row grants, in words, for root and hacluster, a member of haclient without lists, a reader, a limited operator, and any other
-    user. A reader has read permissions only."""
+    """Return what a row grants, as text, for five kinds of user.
+
+    They are: root and hacluster, a member of haclient without ACLs, a reader (who has only read permissions), a limited
+    operator, and any other user.
+    """
     reader = Share.NOTHING if row.share is Share.WRITABLE else row.share
     return "yes", "yes", reader.value, row.share.value, "no"

@@ -1,6 +1,8 @@
-"""Requests about the settings that all nodes hold alike (`model/settings/agreed`): a part of `model/messages/protocol`.
+"""Requests about the settings that all nodes share (`model/settings/agreed`). They are part of
+`model/messages/protocol`.
 
-A change: take `SettingsReply.agreed`, replace what is to be different, leave its `epoch` as it is, and send it as `next`:
+To change a setting, take `SettingsReply.agreed`, replace the values, leave its `epoch` unchanged, and send it as
+`next`:
 
     present = (answer to SettingsQuery).agreed
     SettingsChange(serial=1, request=new_id, next=msgspec.structs.replace(present, token_ms=2_000))
@@ -17,41 +19,45 @@ from . import RequestFields
 
 
 class SettingsQuery(RequestFields, frozen=True, kw_only=True, tag="settings"):
-    """What was agreed, and what each node has. Answer: `SettingsReply`."""
+    """Request the agreed settings and those that each node has. The answer is a `SettingsReply`."""
 
 
 class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-change"):
-    """Make `next` the cluster's settings. `next.epoch`: of those from which it was made; when others are agreed meanwhile it is
-    refused. Answer: `SettingsReply`, when every member uses it, or with the reason why nothing was changed.
+    """Make `next` the cluster's settings.
 
-    `request`: made by the client; asked again with it, the change is not made twice. `force`: also what costs quorum at once, where that
-    is safe; what may lead to two owners is refused all the same. `replaces`: the node whose machine another one is to take the place of,
-    with its name; `next` may then be what holds."""
+    The answer is a `SettingsReply`, once every member uses them, or with the reason why nothing was changed.
+    """
 
-    request: str
+    request: str  # An ID chosen by the client. Repeating the request with it does not repeat the change.
+    # Its `epoch` is that of the settings that it was based on. The request is refused if others have been agreed since.
     next: Agreed
+    # Also accept a change that loses quorum at once, if that is safe. A change that could lead to two owners is still
+    # refused.
     force: bool = False
+    # The node whose machine is to be replaced by another with the same name. `next` may then equal the current
+    # settings.
     replaces: str = ""
 
 
 class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings that one node has. `is_here`: its manager is a member; else nothing more is known of it. `epoch`: of the settings that
-    it uses. `file`: what its quorate.toml says of them, where that is something else (`model.agreed.differences` tells what)."""
+    """The settings that one node has."""
 
     node: str
-    is_here: bool
-    epoch: int = 0
+    is_here: bool  # Its manager is a member. Otherwise nothing more is known about it.
+    epoch: int = 0  # The epoch of the settings that it uses.
+    # The settings in its quorate.toml, if they differ (`model.agreed.differences` lists how).
     file: Agreed | None = None
 
 
 class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-reply"):
-    """`rc` not 0: nothing was changed, and `message` is one sentence that says why and what to do. `agreed` None: the nodes have not
-    agreed yet (released versions among them, or files that differ); then each uses its file. After a change it is the new one, with its
-    epoch; `former` stands in it while an earlier change is not over. `said`: `message` as code and fields, where it has them."""
+    """The reply to `SettingsQuery` and `SettingsChange`."""
 
     serial: int
-    rc: int = 0
-    message: str = ""
+    rc: int = 0  # If it is not 0, nothing was changed.
+    message: str = ""  # One sentence with the reason and the remedy.
+    # None if the nodes have not agreed yet, because some run earlier releases or their files differ; each then uses its
+    # own file. After a change it holds the new settings with their epoch, and includes `former` while an earlier change
+    # is unfinished.
     agreed: Agreed | None = None
     nodes: tuple[NodeSettings, ...] = ()
-    said: Sentence | None = None
+    said: Sentence | None = None  # `message` as a localized message, if it has one.

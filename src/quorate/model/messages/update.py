@@ -1,4 +1,4 @@
-"""What `quorate update` asks of the manager (`model/messages/protocol`)."""
+"""The request that `quorate update` sends to the manager (`model/messages/protocol`)."""
 
 from __future__ import annotations
 
@@ -12,14 +12,16 @@ from . import RequestFields
 
 
 class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"):
-    """A request to plan, begin, resume or abandon an update. `plan`: the nodes of `turns` find out what they would install. `begin`: the
-    plan is carried out, in the order of `turns` and with their trials. `run`: the id of a new one; or of the one that is meant, "" for
-    whichever there is. `by`: who is behind the user, as with sudo. Reply: rc 103 when the run has just changed, so that it may be asked
-    again."""
+    """A request to plan, begin, resume or abandon a rolling update.
+
+    With `plan`, the nodes in `turns` find out what they would install. With `begin`, the plan is executed, in the order
+    of `turns` and with their trials. A reply with rc 103 means that the run has just changed, and the request may be
+    repeated.
+    """
 
     request: str
     verb: Literal["plan", "begin", "resume", "abandon"]
-    run: str = ""
-    by: str = ""
+    run: str = ""  # The ID of a new run, or of the run that is meant; "" for the current one.
+    by: str = ""  # The real person behind the user, as with sudo.
     turns: tuple[Turn, ...] = ()
     options: Options = msgspec.field(default_factory=Options)

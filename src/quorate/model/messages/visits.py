@@ -1,9 +1,11 @@
-"""What the console and `quorate console open` ask the courier, which judges who may enter.
+"""The authentication requests of the web console and of `quorate console open`, which the peer RPC service answers.
 
-The console cannot say who somebody is. It hands on what a browser or a program has sent, the `proof`: `session` and its cookie, or `token`
-and the token. A request to the manager goes with it as `For`. Without it the console asks for itself, and gets what
-`peer_requests/visitors/console_socket` lists. Frames as in `model/messages/protocol`, whose replies come back; `Reply.data` has what the
-requests below name.
+The console cannot authenticate anyone itself. It forwards the credential that a browser or program has sent, called the
+`proof`: either `session` and its cookie, or `token` and the token. A request to the manager is sent with that
+credential as a `For`. Without one, the console acts on its own behalf, and may do only what
+`peer_requests/visitors/console_socket` lists.
+
+Frames and replies are as in `model/messages/protocol`. Each request below says what `Reply.data` holds.
 """
 
 from __future__ import annotations
@@ -17,35 +19,38 @@ from quorate.model.state.console import Scope
 
 from . import protocol
 
-CODE_SECONDS: Final = 300  # for so long a link can be opened
+CODE_SECONDS: Final = 300  # How long a login link is valid.
 SESSION_SECONDS: Final = 12 * 3600
 SESSION: Final = "session"
 TOKEN: Final = "token"
 
 
 class Judge(msgspec.Struct, frozen=True, kw_only=True, tag="judge"):
-    """Whose `proof` this is. Data: `Judged`."""
+    """Identify the user to whom `proof` belongs. The data is a `Judged`."""
 
     serial: int = 0
     proof: str
 
 
 class CheckLink(msgspec.Struct, frozen=True, kw_only=True, tag="look"):
-    """Whether the link with this code can be opened. It stays as it is. No data."""
+    """Check whether the login link with this code is valid, without using it up. There is no data."""
 
     serial: int = 0
     code: str
 
 
 class Enter(msgspec.Struct, frozen=True, kw_only=True, tag="enter"):
-    """Open that link. Data: `Entered`."""
+    """Use the login link with this code to open a session. The data is an `Entered`."""
 
     serial: int = 0
     code: str
 
 
 class OnDuty(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
-    """Whether an alert has this link. Data: `model/state/console.Duty`. With the `incident` that it is about: `Entered`."""
+    """Check whether this link belongs to an alert. The data is a `model/state/console.Duty`.
+
+    If `incident` names the alert's incident, a session is opened, and the data is an `Entered`.
+    """
 
     serial: int = 0
     link: str
@@ -53,8 +58,11 @@ class OnDuty(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
 
 
 class Guest(msgspec.Struct, frozen=True, kw_only=True, tag="guest"):
-    """Whose request this is of what is open to everybody: by a session, by the `code` of a link, or by the `link` of an alert, with its
-    `mark`. Data: a name under which such requests are counted; "" for a stranger."""
+    """Identify the sender of a request to a public page, for rate limiting.
+
+    The sender is identified by a session, by the `code` of a login link, or by the `link` of an alert with its `mark`.
+    The data is the rate-limit key, or "" if the sender is anonymous.
+    """
 
     serial: int = 0
     proofs: tuple[str, ...] = ()
@@ -64,14 +72,14 @@ class Guest(msgspec.Struct, frozen=True, kw_only=True, tag="guest"):
 
 
 class Leave(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
-    """End the session, also for who has copied its cookie. No data."""
+    """End the session, including for anyone who has copied its cookie. There is no data."""
 
     serial: int = 0
     proof: str
 
 
 class For(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
-    """A request to the manager, for who has sent `proof`. The answer is the manager's."""
+    """Forward a request to the manager on behalf of the user who sent `proof`. The reply is the manager's."""
 
     serial: int = 0
     proof: str
@@ -82,41 +90,40 @@ Request = Union[protocol.Request, Judge, CheckLink, Enter, OnDuty, Guest, Leave,
 
 
 class Judged(msgspec.Struct, frozen=True, kw_only=True):
-    """Who a visitor is, and what they may do. `client`: whose requests are counted together. `incident`: the only one that this visitor may
-    see, who then is no user. `is_restricted`: access lists narrow what the user may do."""
+    """An authenticated user of the console, and that user's permissions."""
 
     user: str
     groups: tuple[str, ...] = ()
     scope: Scope = "read"
+    # If set, the only incident that this principal may see; the principal is then not a user.
     incident: str = ""
-    client: str = ""
-    is_restricted: bool = False
+    client: str = ""  # The key under which its requests are rate-limited.
+    is_restricted: bool = False  # ACLs limit what the user may do.
 
 
 class Entered(msgspec.Struct, frozen=True, kw_only=True):
-    """A session that was opened by a link. `cookie`: what the browser keeps so long."""
+    """A session that was opened with a link. The browser keeps `cookie` for `seconds`."""
 
     cookie: str
     seconds: int
 
 
 class Open(msgspec.Struct, frozen=True, kw_only=True):
-    """Make a link that works once. `user` "": who asks."""
+    """Create a single-use login link. If `user` is "", it is for the requester."""
 
     user: str = ""
     scope: Scope = "configure"
 
 
 class Opened(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to `Open`: a link to the console. `problem`: why there is no link. `fingerprint`: of the certificate that the browser will
-    see; "" for plain HTTP. `authority`: of the one that signed it; "" where it is not the cluster's."""
+    """The answer to `Open`: a login link to the console."""
 
     rc: int = 0
-    problem: str = ""
+    problem: str = ""  # Why there is no link.
     url: str = ""
     user: str = ""
-    fingerprint: str = ""
-    authority: str = ""
+    fingerprint: str = ""  # The fingerprint of the certificate that the browser will see; "" for plain HTTP.
+    authority: str = ""  # The fingerprint of the authority that signed it; "" if that is not the cluster's.
 
 
 _requests: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
@@ -128,5 +135,5 @@ def encode(request: Request) -> bytes:
 
 
 def decode(data: bytes) -> Request:
-    """Decode a request about a visit. Raises msgspec.ValidationError or msgspec.DecodeError."""
+    """Decode a request of the console. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_requests, data)

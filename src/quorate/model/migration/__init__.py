@@ -1,6 +1,7 @@
-"""What a cluster of Corosync and Pacemaker becomes here: its files in, ours out, with all that is different said. Pure.
+"""Convert the files of a Corosync and Pacemaker cluster into quorate's, and report every difference in behaviour. The
+package does no I/O.
 
-This file has what all parts report: a `Difference`, or `CannotImport`.
+This module defines what all its parts report: a `Difference`, or `CannotImport`.
 """
 
 from __future__ import annotations
@@ -12,20 +13,19 @@ from quorate.model.words import SaidError, in_words
 
 
 class Difference(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that is not here as it was under Corosync and Pacemaker. `what`: what follows, and what to do if there is something to
-    do."""
+    """Something that behaves differently in quorate than under Corosync and Pacemaker."""
 
-    place: Said
-    what: Said
+    place: Said  # The setting or resource that is affected.
+    what: Said  # The consequence, and the remedy if there is one.
 
     def __str__(self) -> str:
         return in_words(say("flaws.at", place=self.place, problem=self.what))
 
 
 class CannotImport(SaidError):
-    """One sentence with the place and the remedy. Nothing was changed."""
+    """The import failed, and nothing was changed. The message is one sentence with the location and the remedy."""
 
 
 def cannot(file: str, problem: Sentence) -> CannotImport:
-    """The error for a problem that stops the import. `file`: where it is to be corrected."""
+    """Return the error for a problem that stops the import. `file` is the file that must be corrected."""
     return CannotImport(say("flaws.at", place=file, problem=problem))

@@ -1,8 +1,10 @@
-"""The first CIB of a cluster that was Pacemaker's: its configuration in maintenance mode, and what runs on which node.
+"""Build the first CIB of a cluster that is migrated from Pacemaker: its configuration in maintenance mode, and what
+runs on each node.
 
-Each node counts as one that left while services ran on it (docs/decisions/0260): so it is until its new cluster software has started.
-What runs is then found where it is, and nothing of it is started elsewhere meanwhile. A node that has not changed its software yet is not
-heard of: it must not be fenced for that, so start-up fencing rests with the services (`PAUSED`).
+Each node counts as one that left with services running (docs/decisions/0260), until its new cluster software has
+started. The services are then found where they run, and none is started elsewhere meanwhile. A node that has not
+switched its software yet is not heard, and must not be fenced for that. So startup fencing is paused together with
+resource management (`PAUSED`).
 """
 
 from __future__ import annotations
@@ -33,14 +35,14 @@ from . import Difference
 from .members import Member
 from .old_defaults import NEW_PLACES, moved
 
-_OWN = ("dc-version", "cluster-infrastructure", "have-watchdog")  # the cluster says them of itself
-PAUSED = {"maintenance-mode": "true", "startup-fencing": "false"}  # until all nodes are here
+_OWN = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
+PAUSED = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
 _CALLS = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-agent)")
 _GONE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 
 
 def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
-    """The first CIB of the cluster, made from Pacemaker's. `former` is not changed."""
+    """Return the cluster's first CIB, based on Pacemaker's. `former` is not modified."""
     cib = former.copy()
     for step in moved(cib):
         apply(cib, step)
@@ -65,7 +67,7 @@ def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: 
 
 
 def _set_options(cib: Cib, values: dict[str, str]) -> None:
-    """Set cluster options: one value for each, whatever other sets and rules had."""
+    """Set cluster options to a single value each, removing them from all other sets and rules."""
     names = {name for known in values for name in CLUSTER[known].names}
     for pair in list(cib.configuration.iterfind("crm_config/cluster_property_set/nvpair")):
         holder = pair.getparent()
@@ -77,7 +79,10 @@ def _set_options(cib: Cib, values: dict[str, str]) -> None:
 
 
 def _drop_automatic_failover_time(cib: Cib) -> None:
-    """Keep the time for a clean stop, even if the configuration began in a cluster of quorate: Pacemaker has ignored the option."""
+    """Remove an automatic failover time, to keep the time that a clean stop needs.
+
+    The configuration may have begun in a quorate cluster, but Pacemaker has ignored the option.
+    """
     for holder in cib.configuration.iterfind("crm_config/cluster_property_set"):
         for pair in holder.findall(f"nvpair[@name='{FAILOVER_TIME}'][@value='{AUTO}']"):
             holder.remove(pair)
@@ -103,7 +108,7 @@ def _fit_nodes(cib: Cib, members: Sequence[Member]) -> None:
 
 
 def _fit_status(cib: Cib, members: Sequence[Member]) -> None:
-    """Keep of each node's status only what may run there; all else will be found out anew."""
+    """Keep only the resource history of the nodes on which something may run. Everything else will be discovered again."""
     holding = {member.name: member for member in members if held(cib, member.name)}
     for child in list(cib.status):
         member = holding.get(child.get("uname", "")) if child.tag == "node_state" else None
@@ -119,7 +124,7 @@ def _fit_status(cib: Cib, members: Sequence[Member]) -> None:
 
 
 def differences(former: Cib, members: Sequence[Member], now: int) -> Iterator[Difference]:
-    """What the configuration says in vain here, or is left out."""
+    """Yield the parts of the configuration that have no effect in quorate, or are left out."""
     for name, what in unsupported(former):
         yield Difference(place=name, what=say("migration.rests", problem=what))
     for name, what in dlm_resources(former.configuration):
@@ -155,7 +160,7 @@ def differences(former: Cib, members: Sequence[Member], now: int) -> Iterator[Di
 
 
 def unsure_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
-    """(id, what to say) of each date expression that begins or ends with a month."""
+    """Yield (ID, message) for each date expression that begins or ends with a month."""
     for expression in element.iter("date_expression"):
         for name in ("start", "end"):
             if (said := other_day(expression.get(name) or "")) is not None:
@@ -163,7 +168,9 @@ def unsure_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
 
 
 def calls_program(primitive: Element) -> bool:
-    """Whether it is a ClusterMon that has crm_mon call a program for each event: an alert does that here."""
+    """Return whether this is a ClusterMon that makes crm_mon call a program for each event. In quorate, an alert does
+    that.
+    """
     if primitive.get("type") != "ClusterMon":
         return False
     options = primitive.find("instance_attributes/nvpair[@name='extra_options']")
@@ -171,7 +178,7 @@ def calls_program(primitive: Element) -> bool:
 
 
 def where_it_ran(cib: Cib) -> dict[str, set[str]]:
-    """Resource -> the nodes on which it is active, by the histories alone."""
+    """Map each resource to the nodes on which it is active, according to the histories alone."""
     found: dict[str, set[str]] = {}
     for state in cib.status.iterchildren("node_state"):
         name = state.get("uname", "")

@@ -1,7 +1,8 @@
-"""quorate.toml from a corosync.conf, and what of it is different here.
+"""Convert a corosync.conf into a quorate.toml, and report the differences.
 
-Decided here: links, times, quorum, and what takes the place of a quorum device. Who the nodes are is in `members`. What has no
-counterpart is said by its key; the tuning of Corosync's own protocol, its log and its cipher need no word.
+This module converts the links, the timeouts and the quorum options, and suggests a replacement for a quorum device.
+`members` determines the nodes. A setting without a counterpart is reported by its key, except for the tuning of
+Corosync's own protocol, its logging and its cipher.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _DEVICE = """
 
 
 class Imported(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings that were made from a corosync.conf. `text`: of quorate.toml for the node that was named."""
+    """The settings that were converted from a corosync.conf. `text` is the quorate.toml of the node that was named."""
 
     text: str
     settings: Settings
@@ -44,16 +45,21 @@ class Imported(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Quorum(msgspec.Struct, kw_only=True):
-    lines: dict[str, str] = msgspec.field(default_factory=dict)
+    """The converted quorum options."""
+
+    lines: dict[str, str] = msgspec.field(default_factory=dict)  # The keys and values for the [quorum] table.
     differences: list[Difference] = msgspec.field(default_factory=list)
-    below: str = ""
+    below: str = ""  # Text to append to the file.
 
 
 def imported(
     root: Section, known: KnownMembers, *, node: str, cluster: str, target: str, given: Mapping[str, str] | None = None
 ) -> Imported:
-    """Make quorate.toml from a corosync.conf. `node`: whose file it is. `cluster`: its name where corosync.conf has none. `given`: other
-    keys at the top of the file. Raises CannotImport."""
+    """Convert a corosync.conf into a quorate.toml. Raises CannotImport.
+
+    `node` is the node that the file is for. `cluster` is the name to use if corosync.conf has none. `extra_keys` are
+    further keys for the top of the file.
+    """
     members, differences = members_of(root, known)
     names = [each.name for each in members]
     if node not in names:
@@ -85,7 +91,7 @@ def imported(
 
 
 def _quoted(text: str) -> str:
-    return json.dumps(text)  # TOML's basic strings are written so, too
+    return json.dumps(text)  # A JSON string is also a valid TOML basic string.
 
 
 def _name_of(root: Section, cluster: str, differences: list[Difference]) -> str:
@@ -116,7 +122,7 @@ def _links(root: Section, members: Sequence[Member], differences: list[Differenc
 
 
 def _token_ms(root: Section, count: int, source: str, differences: list[Difference]) -> int:
-    """The token time-out for quorate.toml. A time that somebody has chosen is kept; Corosync's default is not."""
+    """Return the token timeout for quorate.toml. A configured value is kept, but Corosync's default is not."""
     totem = root.merged("totem").values
     given, more = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
     if given is None:
@@ -133,8 +139,10 @@ def _token_ms(root: Section, count: int, source: str, differences: list[Differen
 
 
 def _quorum(root: Section, members: Sequence[Member]) -> _Quorum:
-    """What votequorum makes of the options: of two that exclude each other it drops one, or does not start (exec/votequorum.c,
-    votequorum_readconfig)."""
+    """Convert the quorum options as votequorum interprets them.
+
+    Of two options that exclude each other, it drops one or does not start (exec/votequorum.c, votequorum_readconfig).
+    """
     given, found, count = root.merged("quorum"), _Quorum(), len(members)
 
     def is_on(key: str) -> bool:

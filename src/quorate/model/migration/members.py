@@ -1,7 +1,8 @@
-"""Which nodes a corosync.conf means, and how each is reached: from the forms that it has had since Corosync 1.
+"""Determine the nodes of a corosync.conf, with their names, IDs and addresses, from any of its formats since Corosync
+1.
 
-Decided here: names, ids and addresses. A `nodelist` says most of it; files without names, without ids, or with no nodes at all
-(multicast) are completed by what the CIB knows of the nodes, and by the ids that Corosync makes of addresses.
+A `nodelist` gives most of that. Files without names, without IDs, or without any nodes (multicast) are completed from
+the CIB's nodes, and from the IDs that Corosync derives from addresses.
 """
 
 from __future__ import annotations
@@ -19,29 +20,29 @@ from quorate.model.settings.corosync import Section
 from . import CannotImport, Difference, cannot
 
 RINGS_MAX = 8
-AUTOMATIC_ID_MIN = 1 << 24  # below it no address has its number
+AUTOMATIC_ID_MIN = 1 << 24  # An ID that is derived from an address is never lower than this.
 
 
 class Member(msgspec.Struct, frozen=True, kw_only=True):
-    """A node of the cluster that is imported. `former_id`: in the peer's CIB. `addresses` by ring; numeric."""
+    """A node of the cluster that is imported."""
 
     name: str
     id: int
-    former_id: str
+    former_id: str  # Its ID in Pacemaker's CIB.
     votes: int
-    addresses: Mapping[int, str]
+    addresses: Mapping[int, str]  # Its numeric address on each ring.
 
 
 class KnownMembers(msgspec.Struct, frozen=True, kw_only=True):
-    """What is known beside the file. `names`: of the CIB's nodes, by id. `resolve`: a host's address, "" for none."""
+    """What is known about the nodes apart from corosync.conf."""
 
-    names: Mapping[str, str]
-    resolve: Callable[[str], str]
-    source: str
+    names: Mapping[str, str]  # The names of the CIB's nodes, by ID.
+    resolve: Callable[[str], str]  # Returns the address of a host, or "" if it has none.
+    source: str  # The name of the file, for messages.
 
 
 class _Found(msgspec.Struct, kw_only=True):
-    """A node as corosync.conf has it, before anything is completed."""
+    """A node as it is given in corosync.conf, before it is completed."""
 
     name: str = ""
     id: str = ""
@@ -50,11 +51,11 @@ class _Found(msgspec.Struct, kw_only=True):
 
 
 def members_of(root: Section, known: KnownMembers) -> tuple[list[Member], list[Difference]]:
-    """The nodes that a corosync.conf means, sorted by id, and what is different for them. Raises CannotImport."""
+    """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises CannotImport."""
     found = list(_listed(root)) or list(_of_interfaces(root, known))
     if not found:
         raise CannotImport(say("migration.no-nodes", file=known.source))
-    votes = root.merged("quorum").values.get("votes", "1")  # the old place for it
+    votes = root.merged("quorum").values.get("votes", "1")  # Older versions had the votes here.
     members = [_completed(each, votes, known) for each in found]
     differences = [
         Difference(
@@ -82,8 +83,10 @@ def _listed(root: Section) -> Iterator[_Found]:
 
 
 def _of_interfaces(root: Section, known: KnownMembers) -> Iterator[_Found]:
-    """The nodes of a file without a node list. Corosync 1 lists addresses in each interface; with multicast nobody is listed, and the CIB
-    says who there is."""
+    """Yield the nodes of a file without a node list.
+
+    Corosync 1 lists the addresses in each interface. With multicast it lists none, and the nodes come from the CIB.
+    """
     interfaces = root.merged("totem").all("interface")
     listed: dict[int, list[str]] = {}
     for place, interface in enumerate(interfaces):
@@ -100,7 +103,9 @@ def _of_interfaces(root: Section, known: KnownMembers) -> Iterator[_Found]:
 
 
 def _unsure(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
-    """Rings without addresses, and addresses that are perhaps not those of the ring: Corosync found them by itself."""
+    """Report rings without addresses, and addresses that may not be those of the ring, because Corosync had discovered
+    them itself.
+    """
     for place, interface in enumerate(root.merged("totem").all("interface")):
         ring = _number(interface, place)
         listed = tuple(each.values.get("memberaddr", "") for each in interface.all("member"))
@@ -116,7 +121,10 @@ def _unsure(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
 
 
 def _may_be_in(address: str, network: str) -> bool:
-    """`network` as `bindnetaddr` has it, without its mask: an address with zeros at its end, or one of this machine."""
+    """Return whether an address may be in a network.
+
+    `network` is a `bindnetaddr`, which has no mask: an address with trailing zeros, or an address of this machine.
+    """
     if not _is_address(network) or ipaddress.ip_address(network).version != ipaddress.ip_address(address).version:
         return not network
     base, bits = int(ipaddress.ip_address(network)), ipaddress.ip_address(network).max_prefixlen
@@ -130,8 +138,12 @@ def _number(interface: Section, place: int) -> int:
 
 
 def _host_of_id(id: str, near: list[str], *, exact: bool) -> str:
-    """Corosync makes a missing nodeid of the first ring's IPv4 address, whose bytes older versions had in the other order, perhaps
-    without the highest bit. It is taken for one if it is listed, or begins as the network does."""
+    """Return the IPv4 address from which Corosync derived a node ID, or "".
+
+    Corosync derives a missing nodeid from the first ring's address. Older versions reversed the bytes, and may have
+    cleared the highest bit. An address is accepted if it is among `candidates` or, without `exact`, begins like one of
+    them.
+    """
     if not id.isdecimal() or not AUTOMATIC_ID_MIN <= int(id) < 1 << 32:
         return ""
     for order in ("big", "little"):
@@ -147,7 +159,7 @@ def _completed(found: _Found, votes: str, known: KnownMembers) -> Member:
     by_name = {name: id for id, name in known.names.items()}
     host = next(iter(found.hosts.values()), "")
     name = found.name or known.names.get(found.id, "") or ("" if _is_address(host) else host.partition(".")[0])
-    name = as_known(name, known.names.values())  # corosync.conf may say DB1, and the configuration db1
+    name = as_known(name, known.names.values())  # corosync.conf may say DB1 where the CIB says db1.
     if not name:
         raise cannot(known.source, say("migration.nameless-node", node=found.id or host))
     former = found.id or by_name.get(name, "")

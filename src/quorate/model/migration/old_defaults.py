@@ -1,7 +1,7 @@
-"""Defaults of resources and operations that old configurations have among the cluster options: what they count as, and their new place.
+"""Convert the resource and operation defaults that old configurations keep among the cluster options.
 
-Schemas before pacemaker-3.0 allow them. Source: what Pacemaker 2 makes of such a configuration when it reads it. A default that stands
-at its new place already counts there.
+Schemas before pacemaker-3.0 allow them there. They count as `rsc_defaults` or `op_defaults`, unless that section
+already has the default. Source: what Pacemaker 2 makes of such a configuration when it reads it.
 """
 
 from __future__ import annotations
@@ -25,14 +25,18 @@ _FIRST_WITHOUT = (3, 0)
 
 
 def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
-    """The defaults that a `cib` element has among its cluster options, by their new places: {"rsc_defaults": {"resource-stickiness":
-    "100"}}. Empty where its schema does not allow them."""
+    """Return the defaults among the cluster options of a `cib` element, by their new section and name.
+
+    An example is {"rsc_defaults": {"resource-stickiness": "100"}}. The result is empty if the schema does not allow
+    them.
+    """
     if not _has_any(root):
         return {}
     found: dict[str, dict[str, str]] = {}
     for name, value in values(Cib(root), cluster_options_place()).items():
         section, now = NEW_PLACES.get(name.replace("_", "-"), ("", ""))
-        if now == "migration-threshold":  # one number there stood for any number of failures
+        # The old value was a score, which could stand for any number of failures.
+        if now == "migration-threshold":
             value = "1" if value.upper() == "-INFINITY" else ""
         if section and value and root.find(f"configuration/{section}//nvpair[@name='{now}']") is None:
             found.setdefault(section, {}).setdefault(now, value)
@@ -40,7 +44,9 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
 
 
 def old_sets(root: etree._Element, section: str) -> list[etree._Element]:
-    """The same as one more set of `rsc_defaults` or `op_defaults`, for whoever reads those."""
+    """Return the old defaults as an additional set of `rsc_defaults` or `op_defaults`, for code that reads those
+    sections.
+    """
     pairs = old_defaults(root).get(section)
     if not pairs:
         return []
@@ -51,7 +57,9 @@ def old_sets(root: etree._Element, section: str) -> list[etree._Element]:
 
 
 def moved(cib: Cib) -> list[Operation]:
-    """The operations that bring them to their new place, to be carried out in this order."""
+    """Return the operations that move the old defaults to their new sections, in the order in which they must be
+    applied.
+    """
     if not _has_any(cib.root):
         return []
     found = old_defaults(cib.root)

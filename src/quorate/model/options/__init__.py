@@ -1,7 +1,7 @@
-"""Every option of cluster, resources, operations and fence devices, declared once.
+"""The declarations of all cluster, resource, operation and fence device options.
 
-The typed reading (`reading`), validation, the metadata that daemons and agents print, and the reference page come from these
-tables. The keys of quorate.toml are declared in `model.settings`.
+Each option is declared once. The typed values (`reading`), validation, the metadata that daemons and agents print, and
+the reference page are all derived from these tables. The keys of quorate.toml are declared in `model.settings`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`python -m quorate.model.options` prints the reference page of the options, made from the tables."""
+"""`python -m quorate.model.options` prints the options reference page, which is generated from the option tables."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ _SECTIONS = (
 
 
 def reference_page() -> str:
-    """docs/reference/options.md"""
+    """Return the text of docs/reference/options.md."""
     parts = [_INTRODUCTION]
     for title, where, options in _SECTIONS:
         parts.append(f"\n## {title}\n\n{where}\n\n| Option | Type | Default | What it does |\n|---|---|---|---|\n")

@@ -1,6 +1,7 @@
-"""Cluster options: the name-value pairs of crm_config. Names and defaults are Pacemaker's (2.1 and 3).
+"""The table of cluster options, which are the name-value pairs of crm_config. Names and defaults are those of Pacemaker
+2.1 and 3.
 
-Each row needs a field in `reading.ClusterOptions`, and code that reads it (docs/extending.md).
+Each row needs a field in `reading.ClusterOptions`, and code that reads the field (docs/extending.md).
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _S, _I, _B, _T, _P, _L, _W = (
 )
 
 CLUSTER_OPTIONS: tuple[Option, ...] = (
-    # what the cluster says about itself
+    # information about the cluster
     Option(name="dc-version", kind=_S, default=None, generated=True, short="Version of the software on the DC"),
     Option(
         name="cluster-infrastructure",
@@ -330,8 +331,8 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
 )
 
 
-# Cluster options of Pacemaker that do nothing here, and what is done instead. Whoever sets one is told so.
-# They are accepted, because scripts and old configurations set them.
+# Pacemaker cluster options that have no effect in quorate, each with the reason or the alternative. A user who sets one
+# gets a warning. They are accepted because scripts and old configurations set them.
 
 _DEFAULTS = "it counts only with a schema before pacemaker-3.0"
 
@@ -352,7 +353,7 @@ WITHOUT_EFFECT: dict[str, str] = {
     "pe-warn-series-max": "all inputs of the scheduler are kept in one series; set pe-input-series-max",
     "stonith-max-attempts": "a fencing that is needed is never given up; the pause between attempts grows to a minute",
 }
-SILENT = frozenset({"last-lrm-refresh"})  # tools write it by themselves: nobody need hear of it
+SILENT = frozenset({"last-lrm-refresh"})  # tools set this automatically, so it gets no warning
 _OTHER_NAMES = {
     "fencing-max-attempts": "stonith-max-attempts",
     "fencing-reaction": "fence-reaction",
@@ -380,17 +381,21 @@ _DEFAULTS_OF_PACEMAKER = {
 
 
 def default_of(name: str) -> str | None:
-    """What Pacemaker's shell prints where such an option is not set."""
+    """Return the default that Pacemaker's shell prints for an option that has no effect in quorate, or None."""
     return _DEFAULTS_OF_PACEMAKER.get(_OTHER_NAMES.get(name, name))
 
 
 def without_effect(name: str) -> str | None:
-    """Why this cluster option does nothing, or what to use instead; None when it does something or is not known."""
+    """Return why this cluster option has no effect, or what to use instead. Return None if it has an effect or is
+    unknown.
+    """
     return WITHOUT_EFFECT.get(_OTHER_NAMES.get(name, name))
 
 
 def idle_options() -> tuple[Option, ...]:
-    """The options without effect that Pacemaker still has. Any text is a value, because none is read."""
+    """Return the options that Pacemaker still has but that have no effect in quorate. They accept any value, because
+    none is read.
+    """
     return tuple(
         Option(
             name=name,

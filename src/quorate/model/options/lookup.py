@@ -1,4 +1,8 @@
-"""Finding options by name, typed values of single pairs, and what is wrong with the options that somebody wrote."""
+"""Looks up options by name, converts single name-value pairs to typed values, and validates the options in a
+configuration.
+
+Problems are returned as diagnostics or as localized messages (`Sentence`, `Said`).
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,9 @@ FENCING = _by_name(FENCING_OPTIONS)
 
 @functools.lru_cache(4096)
 def resource_value(name: str, text: str | None) -> OptionValue:
-    """The typed value of a meta attribute of a resource, by any of its names: what is no value counts as in Pacemaker."""
+    """Return the typed value of a resource meta attribute, given any of its names. An invalid value is treated as in
+    Pacemaker.
+    """
     option = RESOURCE[name]
     if text is None or text.lower() == "default":
         return option.default_value
@@ -46,12 +52,12 @@ def resource_value(name: str, text: str | None) -> OptionValue:
 
 @functools.lru_cache(4096)
 def operation_value(name: str, text: str | None) -> OptionValue:
-    """The same for an option of an operation."""
+    """Return the typed value of an operation option, given any of its names."""
     return option_value(OPERATION[name], {} if text is None else {name: text})
 
 
 def option_value(option: Option, given: Mapping[str, str]) -> OptionValue:
-    """The typed value of an option among name-value pairs; its default where it is absent or not valid."""
+    """Return the typed value of an option in a set of name-value pairs, or its default if it is absent or invalid."""
     for name in option.names:
         text = given.get(name)
         if text is not None:
@@ -63,8 +69,10 @@ def option_value(option: Option, given: Mapping[str, str]) -> OptionValue:
 
 
 def check_cluster_option(name: str, value: str, place: ReportPlace = NOWHERE) -> Flaw | None:
-    """What is wrong with setting a cluster option so: an error for a value that it cannot have, a warning for a name that nobody
-    knows and for an option without effect."""
+    """Validate one cluster option, and return a diagnostic or None.
+
+    An invalid value is an error. An unknown name, or an option that has no effect, is a warning.
+    """
     option = CLUSTER.get(name)
     if option is None:
         if name in SILENT:
@@ -101,7 +109,7 @@ def check_cluster_option(name: str, value: str, place: ReportPlace = NOWHERE) ->
 
 
 def check_cluster_options(root: etree._Element) -> list[Flaw]:
-    """What is wrong with the cluster options, in all pairs that count, or may count once their rule holds."""
+    """Validate all cluster option pairs that are in effect, or that can take effect once their rule is satisfied."""
     reports = []
     for pair in _counting(root):
         name, value = pair.get("name"), pair.get("value")
@@ -112,8 +120,10 @@ def check_cluster_options(root: etree._Element) -> list[Flaw]:
 
 
 def overruled_options(root: etree._Element) -> list[Flaw]:
-    """Cluster options that are set under two names to two values: the older name has no effect."""
-    pairs: dict[str, etree._Element] = {}  # of each name the one that counts; one of another name rules from any set
+    """Return a warning for each cluster option that is set to different values under two of its names. The older name
+    has no effect.
+    """
+    pairs: dict[str, etree._Element] = {}  # the effective pair of each name; a preferred name wins from any set
     for holder, _ in _ranked(root):
         for pair in holder.iter("nvpair"):
             pairs.setdefault(pair.get("name") or "", pair)
@@ -139,7 +149,7 @@ def overruled_options(root: etree._Element) -> list[Flaw]:
 
 
 def _counting(root: etree._Element) -> Iterator[etree._Element]:
-    """The pairs of cluster options, without those that a set of higher rank hides at all times."""
+    """Yield the cluster option pairs, except those that a set with higher precedence always overrides."""
     hidden: set[str] = set()
     for holder, has_rules in _ranked(root):
         names = set()
@@ -154,7 +164,7 @@ def _counting(root: etree._Element) -> Iterator[etree._Element]:
 
 
 def _ranked(root: etree._Element) -> Iterator[tuple[etree._Element, bool]]:
-    """The sets of cluster options, the one that counts first, and whether rules say when it counts."""
+    """Yield each cluster property set, highest precedence first, together with whether it has rules."""
     holders = {each.get("id") or "": each for each in root.iterfind("configuration/crm_config/cluster_property_set")}
     for _, _, identity, rules, _ in PairSets(holders.values(), IdIndex(root).resolve, BOOTSTRAP).sets:
         if (holder := holders.get(identity)) is not None:
@@ -162,7 +172,10 @@ def _ranked(root: etree._Element) -> Iterator[tuple[etree._Element, bool]]:
 
 
 def check_resource_option(name: str, value: str, owner: str) -> Flaw | None:
-    """A truth or a listed word in a meta attribute that is none: it stops services, or keeps them from being looked after."""
+    """Return a warning if a boolean or enumerated meta attribute has an invalid value.
+
+    Such a value can stop services or leave them unmanaged.
+    """
     option = RESOURCE.get(name)
     if option is None or option.kind not in (ValueKind.BOOLEAN, ValueKind.SELECT) or value.lower() == "default":
         return None
@@ -178,13 +191,17 @@ def check_resource_option(name: str, value: str, owner: str) -> Flaw | None:
 
 
 def misspelt(name: str, known: Iterable[str]) -> Sentence | None:
-    """What to say of a name that nobody knows and that is much like a known one. Any other may be somebody's own."""
+    """Return a hint if an unknown name closely resembles a known one. Other unknown names may be user-defined, and get
+    none.
+    """
     near = difflib.get_close_matches(name, known := list(known), n=1, cutoff=0.75)
     return None if name in known or not near else say("values.misspelt", name=name, near=near[0])
 
 
 def odd_values(root: etree._Element) -> list[Said]:
-    """What a look at the cluster must show: words of options and meta attributes that are no values, and what they count as."""
+    """Return messages about invalid values of cluster options and meta attributes, with the values used instead, for
+    status displays.
+    """
     found = [_without_place(report) for report in check_cluster_options(root) if report.severity is Severity.ERROR]
     for pair in root.iterfind("configuration/resources//meta_attributes/nvpair"):
         holder = pair.getparent()
@@ -199,7 +216,8 @@ def _without_place(report: Flaw) -> Said:
     return msgspec.structs.replace(report, place=NOWHERE).said
 
 
-# Numbers of which only the beginning is read, as in Pacemaker: 1.000 and 1,000 count as 1, and 1.5s is one second.
+# Truncated numbers. As in Pacemaker, only the leading digits are read: 1.000 and 1,000 count as 1, and 1.5s is one
+# second.
 
 _NUMBER = lazy_pattern(r"\s*+([+-]?\d++)(?:\.0{0,2})?+\s*+(.*\S|)\s*+")  # 5.0 is 5, whoever reads it
 _TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d++\s*+([a-z]*+)\s*+", re.IGNORECASE)
@@ -209,8 +227,10 @@ _TIMES = ("interval", "timeout", "start-delay")
 
 
 def half_read(element: etree._Element) -> Iterator[Sentence]:
-    """What to say of the half-read numbers in an element and all below it: cluster options, meta attributes, scores, times of
-    operations."""
+    """Yield a warning for each truncated number in an element and its descendants.
+
+    This covers cluster options, meta attributes, scores and the times of operations.
+    """
     for each in element.iter("*"):
         parent = each.getparent()
         if each.tag == "nvpair" and parent is not None and parent.tag in _PAIRS:
@@ -224,13 +244,16 @@ def half_read(element: etree._Element) -> Iterator[Sentence]:
 
 
 def half_read_value(options: Mapping[str, Option], name: str, text: str) -> Sentence | None:
-    """What to say of one pair whose value is only half read, or None. `options`: those that it may be."""
+    """Return a warning if the value of a pair is truncated when it is parsed, or None. `name` is looked up in
+    `options`.
+    """
     option = options.get(name)
     counts = _counts_as(option, text) if option is not None else None
     return None if counts is None else say("values.half-read", name=name, value=text, counts=counts)
 
 
 def _counts_as(option: Option, text: str) -> str | None:
+    """Return the part of `text` that takes effect, or None if nothing is cut off."""
     if option.kind is ValueKind.TIME:
         return _time(text)
     return _number(text.removesuffix("%")) if option.kind in _NUMBERS else None

@@ -1,4 +1,4 @@
-"""What an option is, and what its text means."""
+"""The declaration of an option, and the parsers that convert its text to a typed value."""
 
 from __future__ import annotations
 
@@ -12,56 +12,55 @@ from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, boolean, clamp, parse_integer
 from quorate.model.words import SaidError
 
-ANY = -(1 << 62)  # as a minimum: negative values have a meaning
+ANY = -(1 << 62)  # use as `minimum` if negative values are meaningful
 _INFINITIES = {"INFINITY": INFINITY, "+INFINITY": INFINITY, "-INFINITY": -INFINITY}
 
 OptionValue = bool | int | str | None
 
 
 class OptionError(SaidError):
-    """Why a text is no value of an option."""
+    """The text is not a valid value for the option."""
 
 
 class ValueKind(enum.Enum):
-    """The type of an option; the value is the name that metadata of agents and daemons use for it."""
+    """The type of an option. The enum value is the type's name in agent and daemon metadata."""
 
     STRING = "string"
     INTEGER = "integer"
     BOOLEAN = "boolean"
     TIME = "time"  # parsed to milliseconds, unless it is one of the option's `values`
-    PERCENTAGE = "percentage"  # parsed to whole per cent
+    PERCENTAGE = "percentage"  # parsed to a whole percentage
     SELECT = "select"
     SCORE = "score"  # INFINITY is 1000000
 
 
 class Option(msgspec.Struct, frozen=True, kw_only=True):
-    """The declaration of an option. `default` is written as a user would write it; None means that nothing is set. `newer` names win over
-    `name` where both are set, `older` ones count only where neither is. `synonyms`: further values, for listed ones. `is_exact`: they count
-    in this case of letters only. `otherwise`: what counts for a text that is no value; the default where nothing is given."""
+    """The declaration of an option."""
 
     name: str
     kind: ValueKind
-    default: str | None
-    short: str
-    long: str = ""
-    values: tuple[str, ...] = ()
+    default: str | None  # as a user would write it; None if there is no default
+    short: str  # the one-line description
+    long: str = ""  # further description
+    values: tuple[str, ...] = ()  # the allowed keywords
+    # pairs of an alternative keyword and the entry of `values` that it means
     synonyms: tuple[tuple[str, str], ...] = ()
-    newer: tuple[str, ...] = ()
-    older: tuple[str, ...] = ()
+    newer: tuple[str, ...] = ()  # aliases that take precedence over `name`
+    older: tuple[str, ...] = ()  # aliases that apply only if neither `name` nor a newer alias is set
     minimum: int | None = None
-    is_exact: bool = False
-    otherwise: str | None = None
+    is_exact: bool = False  # keywords are case-sensitive
+    otherwise: str | None = None  # the value that replaces an invalid one; None means the default
     advanced: bool = False
     generated: bool = False  # written by the cluster; a user's value is overwritten
     deprecated: bool = False
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Every name, the one that wins first."""
+        """Return all names of the option, highest precedence first."""
         return (*self.newer, self.name, *self.older)
 
     def parse(self, text: str) -> OptionValue:
-        """The typed value. Raises OptionError when it is not one."""
+        """Return the typed value. Raises OptionError if the text is invalid."""
         value = _PARSERS[self.kind](self, text)
         minimum = 0 if self.minimum is None and self.kind is ValueKind.TIME else self.minimum
         if minimum is not None and isinstance(value, int) and value < minimum:
@@ -74,7 +73,7 @@ class Option(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def odd_value(self) -> OptionValue:
-        """What holds where somebody has written what is no value."""
+        """Return the value that applies if the configured text is invalid."""
         return self.default_value if self.otherwise is None else self.parse(self.otherwise)
 
 

@@ -1,9 +1,15 @@
-"""The cluster's options as they hold at one moment, typed: the one reading for scheduler, controller, node, fencing and tools.
+"""Reads the typed values of the cluster options at a given time. The scheduler, controller, node, fencing and tools all
+use this.
 
-Decided here: which pairs apply (sets by score, rules with dates as of the moment asked for), which of an option's names wins,
-and what an odd value means: a word in another case or a synonym is what it stands for; what is no value of the option counts as
-its default, as in Pacemaker, and is a `Doubt` that crm_verify, the doctor and the log name. A field of `ClusterOptions` is a row
-of the table in `cluster`, with underscores, and `_ms` where it is a time.
+This module decides:
+
+- Which pairs apply. Sets are ordered by score, and date rules are evaluated at the given time.
+- Which of an option's names takes precedence.
+- How unusual values are read. A keyword in another case, or a synonym, is accepted. An invalid value is replaced by the
+  default, as in Pacemaker, and is returned as a `Doubt`, which crm_verify, `quorate doctor` and the log report.
+
+Each field of `ClusterOptions` corresponds to a row of the table in `cluster`. Its name has underscores, and ends in
+`_ms` if it is a time.
 """
 
 from __future__ import annotations
@@ -22,7 +28,9 @@ BOOTSTRAP = "cib-bootstrap-options"
 
 
 class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """The values of the cluster's options. Times in milliseconds. What is None has no default."""
+    """The values of the cluster options. Times are in milliseconds. A field is None if the option is unset and has no
+    default.
+    """
 
     dc_version: str | None
     cluster_infrastructure: str | None
@@ -59,7 +67,8 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     stonith_action: str
     stonith_timeout_ms: int
     stonith_watchdog_timeout_ms: int
-    failover_time_ms: int | str = "clean-stop"  # the default is for recordings of releases without it
+    # the default is for recordings from releases without this option
+    failover_time_ms: int | str = "clean-stop"
     concurrent_fencing: bool
     startup_fencing: bool
     priority_fencing_delay_ms: int | None
@@ -68,45 +77,49 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def policy(self) -> str:
-        """What a partition without quorum does, in the words of `core.quorum`: fence is suicide there, and stop without fencing."""
+        """Return the no-quorum policy as `core.quorum` names it. "fence" becomes "suicide", or "stop" if fencing is
+        disabled.
+        """
         if self.no_quorum_policy == "fence":
             return "suicide" if self.stonith_enabled else "stop"
         return self.no_quorum_policy
 
     @property
     def undefended(self) -> bool:
-        """Two nodes without fencing and without an arbiter: nothing that must not run twice is started."""
+        """Return whether two nodes have neither fencing nor an arbiter. Resources that must not run twice are then not
+        started.
+        """
         return not self.stonith_enabled and self.two_nodes_without_defence == "refused"
 
     @property
     def watchdog_wait_ms(self) -> int:
-        """How long after its loss a node's watchdog has surely fired; 0: watchdogs are not relied upon.
+        """Return how long after a node is lost its watchdog is certain to have fired, or 0 if watchdogs are not relied
+        on.
 
-        A negative value (twice the watchdog's own timeout) is not known here: it counts as not set, and crm_verify says so."""
+        A negative value (twice the watchdog's own timeout) is not supported. It counts as unset, and crm_verify reports
+        it.
+        """
         return max(0, self.stonith_watchdog_timeout_ms) if self.have_watchdog else 0
 
 
 class Doubt(msgspec.Struct, frozen=True, kw_only=True):
-    """An option whose value is not valid. `text`: a sentence that names the option and its value, and what a value must be. `default`: what
-    holds instead."""
+    """A cluster option that has an invalid value."""
 
     name: str
     value: str
-    text: Said
-    default: str | None
+    text: Said  # a message that names the option, its value, and what a valid value is
+    default: str | None  # the value that applies instead
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):
-    """The cluster's options as they were read at one moment. `given`: the text of each option that the configuration sets, by the table's
-    name, valid ones only. `next_change`: wall second from which a rule's date may give another reading. `problems`: rules that could not be
-    understood."""
+    """The result of reading the cluster options at a given time."""
 
     options: ClusterOptions
-    given: dict[str, str]
-    doubts: tuple[Doubt, ...] = ()
+    given: dict[str, str]  # the text of each option that is set to a valid value, by its name in the table
+    doubts: tuple[Doubt, ...] = ()  # the options that have invalid values
     has_rules: bool = False
-    next_change: int | None = None
-    problems: tuple[Said, ...] = ()
+    next_change: int | None = None  # the wall-clock second from which a date rule may change the result
+    problems: tuple[Said, ...] = ()  # messages about rules that could not be understood
 
 
 def field_name(option: Option) -> str:
@@ -120,7 +133,7 @@ _ROWS = {name: (option, field_name(option)) for option in CLUSTER_OPTIONS for na
 
 
 def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> Reading:
-    """Read the cluster options of a `cib` element, as of wall second `now`; dates are read in `zone`."""
+    """Read the cluster options of a `cib` element at wall-clock second `now`. Dates are interpreted in `zone`."""
     crm_config = root.find("configuration/crm_config")
     if crm_config is None:
         return Reading(options=DEFAULTS, given={})
@@ -137,7 +150,7 @@ def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> Reading:
             continue
         option, field = row
         if name != next(each for each in option.names if each in pairs):
-            continue  # another of its names wins
+            continue  # another name of this option takes precedence
         try:
             changed[field] = option.parse(text)
             given[option.name] = text

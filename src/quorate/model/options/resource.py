@@ -1,4 +1,4 @@
-"""Options of resources, operations and fence devices. Names and defaults are Pacemaker's (2.1 and 3)."""
+"""The tables of resource, operation and fence device options. Names and defaults are those of Pacemaker 2.1 and 3."""
 
 from __future__ import annotations
 
@@ -260,13 +260,14 @@ OPERATION_OPTIONS: tuple[Option, ...] = (
 )
 
 
-# Options that every fence device takes beside those of its agent. Names are Pacemaker's (2.1 and 3), and so are the defaults, but for
-# those of list, status and monitor.
+# Options that every fence device accepts in addition to those of its agent. Names and defaults are those of Pacemaker
+# 2.1 and 3, except for the defaults of list, status and monitor.
 
 
 def _for_action(
     action: str, timeout: str | None = "60s", instead: str = "Replaces stonith-timeout.", *, is_repeated: bool = True
 ) -> tuple[Option, ...]:
+    """Return the options `pcmk_<action>_action`, `pcmk_<action>_timeout` and `pcmk_<action>_retries`."""
     return (
         Option(
             name=f"pcmk_{action}_action",

@@ -1,7 +1,12 @@
-"""POSIX extended regular expressions, which users write into the configuration and on command lines, in linear time.
+"""Linear-time matching of POSIX extended regular expressions, for the patterns that users write in the configuration
+and on command lines.
 
-`compiled(text).search(name)` takes time in proportion to the name's length times the pattern's, whatever both say. Python's `re` goes
-back and tries again: one pattern can keep it busy for ever. It stays for the constants of the code (`model/patterns`).
+`compile_pattern(text).search(name)` always takes time proportional to the length of the name times the length of the
+pattern. Python's `re` backtracks, so a single pattern can keep it busy forever. It is still used for constants in the
+code (`model/patterns`).
+
+`syntax` parses a pattern, `program` compiles it to a nondeterministic automaton (NFA), and this module runs the
+automaton.
 """
 
 from __future__ import annotations
@@ -14,9 +19,9 @@ from .syntax import Anchor, Parser, PatternError, Sequence, Subpattern
 
 __all__ = ["Match", "Pattern", "PatternError", "compiled"]
 
-# Whether a pattern is found in a name.
-# The states that a name's characters lead to are followed as sets. Each set that is met is kept with where each character leads from it,
-# so that the next name costs one look for each character. Bound: `KEPT_MAX` states in all sets of a pattern; then they are found anew.
+# Searching with a lazily built DFA. The search tracks the set of NFA states that the characters so far lead to. Each
+# set is cached with its transitions, so a later name costs one lookup per character. Bound: `CACHED_STATES_MAX` states
+# over all sets of a pattern. Beyond that, the cache is cleared and rebuilt.
 
 KEPT_MAX = 50_000
 _PATTERNS_MAX = 32
@@ -26,19 +31,20 @@ Takes = tuple[Take, ...]
 
 
 class _Set:
-    """States after some characters, and what stood last. `next`: the set after one more; None: the pattern is found."""
+    """A DFA state: the NFA states reached after some characters, and the kind of the last character (`before`)."""
 
     __slots__ = ("before", "next", "reached", "states")
 
     def __init__(self, states: frozenset[int], before: int) -> None:
         self.states = states
         self.before = before
-        self.next: dict[str, _Set | None] = {}
-        self.reached: dict[int, Takes | None] = {}  # by what follows; None: found
+        self.next: dict[str, _Set | None] = {}  # the next set, by character; None: the pattern has matched
+        # the closure, by the kind of the next character; None: matched
+        self.reached: dict[int, Takes | None] = {}
 
 
 class Pattern:
-    """A compiled pattern. Thread-safe: what is kept is the same whoever finds it."""
+    """A compiled pattern. It is thread-safe, because a cache entry is the same whichever thread computes it."""
 
     def __init__(self, text: str, program: Program, any_case: bool) -> None:
         self.text = text
@@ -50,7 +56,7 @@ class Pattern:
         self._kept = 0
 
     def search(self, name: str) -> Match | None:
-        """The match in a name, or None. It may be anywhere, unless the pattern has anchors."""
+        """Return the match in a name, or None. Unless the pattern is anchored, it may match anywhere."""
         at = self._begin
         for char in name:
             after = at.next[char] if char in at.next else self._step(at, char)
@@ -60,6 +66,7 @@ class Pattern:
         return Match(self, name) if self._reached(at, EDGE) is None else None
 
     def _step(self, at: _Set, char: str) -> _Set | None:
+        """Compute and cache the transition for a character. Return None if the pattern has matched before it."""
         following = side(char) if self._sees_words else OTHER
         takes = self._reached(at, following)
         if takes is None:
@@ -72,13 +79,15 @@ class Pattern:
             if self._kept > KEPT_MAX:
                 self._sets, self._kept = {}, 0
                 self._begin = _Set(self._begin.states, EDGE)
-                at = _Set(at.states, at.before)  # what is left of the old sets goes with this name
+                at = _Set(at.states, at.before)  # the remaining old sets are freed when this search ends
             after = self._sets[states, following] = _Set(states, following)
         at.next[char] = after
         return after
 
     def _reached(self, at: _Set, following: int) -> Takes | None:
-        """The characters that may come now; None: the end is reached."""
+        """Return the character-consuming states that can be reached without input, or None if the accepting state can
+        be reached.
+        """
         if following not in at.reached:
             at.reached[following] = self._closure(at, following)
         return at.reached[following]
@@ -107,7 +116,9 @@ class Pattern:
 
 
 class Match:
-    """`match[0]` is what was found, `match[1]` what the first group holds, "" for none."""
+    """A successful match. `match[0]` is the matched text, and `match[1]` is the text of the first group, or "" if there
+    is none.
+    """
 
     def __init__(self, pattern: Pattern, name: str) -> None:
         self._pattern = pattern
@@ -121,13 +132,13 @@ class Match:
         return self._name[begin:end]
 
     def expanded(self, text: str) -> str:
-        """The text with %0 to %9 replaced, as in a rule's attribute names."""
+        """Return the text with %0 to %9 replaced by the groups, as in the attribute names of a rule."""
         return _REFERENCE.sub(lambda found: self[int(found[1])], text)
 
 
 @lru_cache(_PATTERNS_MAX)
 def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pattern:
-    """Compile a pattern. `at_start`: found only where the name begins. Raises PatternError."""
+    """Compile a pattern. With `at_start`, it matches only at the start of a name. Raises PatternError."""
     parser = Parser(text)
     tree = parser.tree()
     if at_start:
@@ -135,19 +146,20 @@ def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pa
     return Pattern(text, Program(tree, parser.groups), any_case)
 
 
-# What the groups of a pattern hold in a name: asked for only where a rule uses %1 to %9.
-# The ways through the states are followed side by side, one for each state, and the better one is kept where two meet: what begins first,
-# then the longer parts from left to right, then the way that the pattern names first. Of all, what begins first and is longest is taken.
-# Source: POSIX.1-2017, Base Definitions, 9.1; of a repeated group the last turn counts.
+# Extracting groups, which is needed only if a rule uses %1 to %9. The paths through the NFA are followed in parallel,
+# one per state. Where two paths meet, the better one is kept: the earlier start wins, then the longer parts from left
+# to right, then the alternative that comes first in the pattern. The overall result is the leftmost longest match.
+# Source: POSIX.1-2017, Base Definitions, 9.1. A repeated group captures its last iteration.
 
 Spans = tuple[tuple[int, int], ...]
-_Marks = tuple[int, ...]  # where it begins; where parts end, negative, so that smaller is better; the groups' borders
-_Way = tuple[int, _Marks]
-_OPEN = -1 << 30  # a part that goes on will be longer than one that has ended
+# The start of the match, then the ends of the parts (negated, so that smaller is better), then the group boundaries.
+_Marks = tuple[int, ...]
+_Way = tuple[int, _Marks]  # a state number and the marks collected so far
+_OPEN = -1 << 30  # an unfinished part will be longer than one that has ended
 
 
 def spans(program: Program, name: str, any_case: bool) -> Spans:
-    """Begin and end of the whole and of each group; (0, 0) for a group that holds nothing."""
+    """Return the start and end of the whole match and of each group. A group that captured nothing has (0, 0)."""
     judged = 1 + program.parts
     ways: list[_Way] = []
     best: _Marks = ()
@@ -176,7 +188,11 @@ def spans(program: Program, name: str, any_case: bool) -> Spans:
 def _follow(
     program: Program, ways: list[_Way], at: int, before: int, after: int
 ) -> tuple[list[tuple[Take, _Marks]], _Marks]:
-    """The characters that may come now, the best ways first, and the best one that has reached the end."""
+    """Follow the paths as far as they go without input.
+
+    Return the character-consuming states, best path first, and the marks of the best path that has reached the
+    accepting state.
+    """
     takes: list[tuple[Take, _Marks]] = []
     ended: _Marks = ()
     seen: set[int] = set()

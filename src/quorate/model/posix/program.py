@@ -1,8 +1,10 @@
-"""A pattern's tree as numbered states, from which a name's characters lead on.
+"""Compiles the syntax tree of a pattern to a nondeterministic automaton (NFA), which is a list of numbered states.
 
-Beside what the groups hold, states mark where each part of a sequence ends: POSIX wants the parts as long as possible, from left to right,
-and the groups are found by these marks. Bounds: STATES_MAX states, so that no character of a name costs more than so many steps; PARTS_MAX
-such marks and GROUPS_MAX groups: beyond them the first way that fits counts.
+Some states record the boundaries of groups. Others record where each part of a sequence ends, because POSIX requires
+the parts to be as long as possible from left to right, and that determines what the groups capture.
+
+Bounds: there are at most STATES_MAX states, so no character of a name costs more steps than that. At most PARTS_MAX
+part ends and GROUPS_MAX groups are recorded. Beyond those, the first path that matches is used.
 """
 
 from __future__ import annotations
@@ -21,33 +23,36 @@ GROUPS_MAX = 9  # %1 to %9
 
 
 class Take(msgspec.Struct, frozen=True):
-    """One character."""
+    """A state that consumes one character of `chars` and moves to the state `to`."""
 
     chars: Chars
     to: int
 
 
 class AnchorCheck(msgspec.Struct, frozen=True):
+    """A state that moves to the state `to` if the anchor matches at the current position."""
+
     anchor: str
     to: int
 
 
 class PositionMark(msgspec.Struct, frozen=True):
-    """A state that marks a position in the name. `part`: the end of a sequence's part, else a group's border (two for each group, from
-    0)."""
+    """A state that records the current position in the name."""
 
-    number: int
-    part: bool
+    number: int  # the number of the part, or of the group boundary (two per group, from 0)
+    part: bool  # True for the end of a part of a sequence, False for a group boundary
     to: int
 
 
 class Fork(msgspec.Struct):
-    """A state with several ways on. The first way is preferred."""
+    """A state with several successors. The first is preferred."""
 
     to: tuple[int, ...]
 
 
 class End(msgspec.Struct, frozen=True):
+    """The accepting state."""
+
     pass
 
 
@@ -55,7 +60,7 @@ State = Union[Take, AnchorCheck, PositionMark, Fork, End]
 
 
 class Program:
-    """The states of a pattern. `begin`: the first state. `parts`: number of marks of that kind."""
+    """The NFA of a pattern. `begin` is the start state, and `parts` is the number of part ends that are recorded."""
 
     def __init__(self, tree: Node, groups: int) -> None:
         self.states: list[State] = []
@@ -69,7 +74,7 @@ class Program:
         return len(self.states) - 1
 
     def _build(self, node: Node, to: int) -> int:
-        """The states of `node` before the state `to`; the first of them."""
+        """Add the states for `node`, leading to the state `to`, and return the first of them."""
         self._steps += 1
         if self._steps > STATES_MAX:
             raise PatternError(say("patterns.too-large", most=STATES_MAX))
@@ -92,7 +97,7 @@ class Program:
                 return self._repeat(node, to)
 
     def _sequence(self, node: Sequence, to: int) -> int:
-        ends: dict[int, int] = {}  # where a part of varying length ends, the first parts first
+        ends: dict[int, int] = {}  # the mark number of each variable-length part, from left to right
         if self.groups:
             for place, part in enumerate(node.parts[:-1]):
                 if not isinstance(part, (Chars, Anchor)) and self.parts < PARTS_MAX:
@@ -122,17 +127,18 @@ class Program:
         return to
 
 
-EDGE, WORD, OTHER = 0, 1, 2  # what is on one side: nothing, a character of a word, another one
+EDGE, WORD, OTHER = 0, 1, 2  # kinds of neighbour of a position: none, a word character, another character
 
 
 def side(char: str) -> int:
-    """The kind of a character beside a position: of a word, other, or the edge. `char` "": there is none."""
+    """Return WORD or OTHER for the character next to a position, or EDGE if there is none (`char` is "")."""
     if not char:
         return EDGE
     return WORD if char == "_" or (char.isascii() and char.isalnum()) else OTHER
 
 
 def passes(anchor: str, before: int, after: int) -> bool:
+    """Return whether an anchor matches between two characters of the kinds `before` and `after`."""
     match anchor:
         case "^":
             return before == EDGE

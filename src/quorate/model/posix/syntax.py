@@ -1,8 +1,10 @@
-"""Pattern texts as trees.
+"""Parses the text of a pattern into a syntax tree.
 
-The language is that of POSIX extended regular expressions in the C locale, with glibc's `\\w \\W \\s \\S \\b \\B \\< \\>`. Beyond it
-`\\d`, `\\D`, `\\A`, `\\Z` and `(?:...)` are understood as in Python, also the classes among them inside brackets: no name has a
-backslash, so no pattern that means something else is lost. Bound: `DEPTH_MAX`; how large a pattern may be is decided by `program`.
+The language is POSIX extended regular expressions in the C locale, plus glibc's `\\w \\W \\s \\S \\b \\B \\< \\>`. In
+addition, `\\d`, `\\D`, `\\A`, `\\Z` and `(?:...)` work as in Python, and the shorthand classes also work inside
+brackets. No name contains a backslash, so these extensions break no useful pattern.
+
+Bound: `DEPTH_MAX`. The module `program` limits the size of a pattern.
 
 Source: POSIX.1-2017, Base Definitions, 9.4.
 """
@@ -16,9 +18,9 @@ import msgspec
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import SaidError
 
-DEPTH_MAX = 50  # parentheses inside each other, or repetitions of a repetition
+DEPTH_MAX = 50  # nested parentheses, or stacked repetition operators
 TIMES_DIGITS_MAX = 5
-CHARACTERS_MAX = 32_768  # of a pattern: the manager parses it, and does nothing else meanwhile
+CHARACTERS_MAX = 32_768  # the length of a pattern; parsing it blocks the manager
 _LAST = "\U0010ffff"
 
 Ranges = tuple[tuple[str, str], ...]
@@ -41,11 +43,11 @@ _WORD: Ranges = (("0", "9"), ("A", "Z"), ("_", "_"), ("a", "z"))
 
 
 class PatternError(SaidError):
-    """A text that is no pattern. Its sentence names the place."""
+    """The text is not a valid pattern. The message gives the position of the error."""
 
 
 class Chars(msgspec.Struct, frozen=True):
-    """One character of `ranges` (ends included), or, negated, any other."""
+    """A set of characters: those in `ranges` (inclusive), or all others if `negated` is set."""
 
     ranges: Ranges
     negated: bool = False
@@ -56,13 +58,15 @@ class Chars(msgspec.Struct, frozen=True):
 
 
 class Anchor(msgspec.Struct, frozen=True):
-    """A test of the position between two characters. `kind`: ^ $ b B < >, the last four between a word's characters and others."""
+    """A test of the position between two characters. `kind` is one of ^ $ b B < >. The last four test for word
+    boundaries.
+    """
 
     kind: str
 
 
 class Subpattern(msgspec.Struct, frozen=True):
-    """A part of a pattern in parentheses. `number` 0: what it holds is not asked for."""
+    """A part of a pattern in parentheses. `number` is 0 for a non-capturing group."""
 
     body: Node
     number: int
@@ -77,7 +81,7 @@ class Alternatives(msgspec.Struct, frozen=True):
 
 
 class Repeat(msgspec.Struct, frozen=True):
-    """A part that is repeated. `most` None: without end."""
+    """A repeated part of a pattern. `most` is None if there is no upper bound."""
 
     body: Node
     least: int
@@ -88,7 +92,7 @@ Node = Union[Chars, Anchor, Subpattern, Sequence, Alternatives, Repeat]
 
 
 def _without(ranges: Ranges) -> Ranges:
-    """All other characters; `ranges` rise."""
+    """Return the ranges of all other characters. `ranges` must be in ascending order."""
     found, first = [], "\0"
     for low, high in ranges:
         if first < low:
@@ -111,7 +115,7 @@ _TIMES: dict[str, tuple[int, int | None]] = {"*": (0, None), "+": (1, None), "?"
 
 
 class Parser:
-    """The parser of one text. Call `tree` once."""
+    """A recursive-descent parser for one pattern. Call `parse` once."""
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -134,6 +138,7 @@ class Parser:
         return self._text[self._at : self._at + 1]
 
     def _takes(self, text: str) -> bool:
+        """Consume `text` if it comes next, and return whether it did."""
         if not self._text.startswith(text, self._at):
             return False
         self._at += len(text)
@@ -163,6 +168,7 @@ class Parser:
         return atom
 
     def _times(self) -> tuple[int, int | None] | None:
+        """Consume a quantifier and return its minimum and maximum count, or return None if none comes next."""
         if (known := _TIMES.get(self._next())) is not None:
             self._at += 1
             return known
@@ -171,7 +177,7 @@ class Parser:
             return None
         low, comma, high = self._text[self._at + 1 : end].partition(",")
         if not all(each == "" or (each.isascii() and each.isdecimal()) for each in (low, high)) or not (low or comma):
-            return None  # a brace like any character
+            return None  # the brace is an ordinary character
         least = int(low or 0)
         most = int(high) if high else None if comma else least
         if most is not None and most < least:
@@ -235,7 +241,7 @@ class Parser:
         return Chars(tuple(ranges), negated)
 
     def _member(self) -> Ranges:
-        """A class, a range or a character."""
+        """Parse a class, a range or a single character inside brackets."""
         if self._takes("[:"):
             name = self._until(":]")
             if name not in _CLASSES:

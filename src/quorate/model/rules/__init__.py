@@ -1,8 +1,9 @@
-"""Rules of the CIB: which conditions hold for a node, a resource, an operation and a moment, and which sets of pairs apply by them.
+"""Evaluates CIB rules for a node, a resource, an operation and a time, and selects the name-value pairs that apply.
 
-Evaluates <rule> elements with <expression>, <date_expression>, <rsc_expression>, <op_expression> and nested rules.
-Says also when the answer may change next, so that the cluster can look again then. Dates are read as the clock on the wall
-shows them in `RuleInput.zone`.
+A <rule> element may contain <expression>, <date_expression>, <rsc_expression>, <op_expression> and nested rules.
+Evaluation also records when the result may next change, so that the cluster can recheck then. Dates are local time in
+`RuleInput.zone`.
+
 Source: Pacemaker Explained, "Rules".
 """
 
@@ -33,11 +34,10 @@ _EMPTY: Mapping[str, str] = {}
 
 
 class RuleInput(msgspec.Struct):
-    """What a rule may look at. A part that is None makes the conditions that need it false. `now`: wall seconds; `zone`: of the
-    machine that decides, as a `LocalTime` brings it along."""
+    """The context in which a rule is evaluated. A condition that needs a field that is None is false."""
 
-    now: int
-    zone: Zone = UTC
+    now: int  # wall-clock seconds
+    zone: Zone = UTC  # the time zone of the deciding node; taken from `now` if that is a `LocalTime`
     node_attributes: Mapping[str, str] | None = None
     resource_class: str | None = None
     resource_provider: str | None = None
@@ -46,8 +46,8 @@ class RuleInput(msgspec.Struct):
     operation_interval_ms: int = 0
     parameters: Mapping[str, str] = msgspec.field(default_factory=dict)
     meta: Mapping[str, str] = msgspec.field(default_factory=dict)
-    match: Match | None = None  # of a resource pattern: %0..%9 in attribute names
-    next_change: int | None = None  # set by evaluation
+    match: Match | None = None  # the match of a resource pattern, for %0..%9 in attribute names
+    next_change: int | None = None  # set by evaluation: when the result may next change
     problems: list[Said] = msgspec.field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -55,12 +55,15 @@ class RuleInput(msgspec.Struct):
             self.zone = zone_of(self.now)
 
     def may_change_at(self, moment: int) -> None:
+        """Record that the result may change at `moment`. The earliest future time is kept."""
         if moment > self.now and (self.next_change is None or moment < self.next_change):
             self.next_change = moment
 
 
 def evaluate_rule(rule: etree._Element, given: RuleInput) -> bool:
-    """Whether `rule` holds. Conditions that cannot be understood count as not held and are told in `given.problems`."""
+    """Return whether `rule` is satisfied. A condition that cannot be understood is false, and is reported in
+    `context.problems`.
+    """
     any_of = rule.get("boolean-op") == "or"
     results = [evaluate_condition(child, given) for child in rule if isinstance(child.tag, str)]
     if not results:
@@ -123,7 +126,7 @@ def _version_key(text: str) -> list[int]:
 
 
 def _compare_values(left: str | None, right: str | None, kind: str) -> int:
-    """-1, 0 or 1. A value that is not of its kind makes the comparison one of strings."""
+    """Return -1, 0 or 1. If a value is not of the type `kind`, the two are compared as strings."""
     if left is None or right is None:
         return (left is not None) - (right is not None)
     if kind in ("integer", "number"):
@@ -187,7 +190,7 @@ def _evaluate_expression(condition: etree._Element, given: RuleInput) -> bool:
 
 
 def _duration_of(element: etree._Element) -> Duration:
-    """The <duration> element as a span. Raises ValueError."""
+    """Return the time span of a <duration> element. Raises ValueError."""
 
     def number(name: str) -> int:
         text = element.get(name, "0")
@@ -216,7 +219,9 @@ def _evaluate_date(condition: etree._Element, given: RuleInput) -> bool:
 
 
 def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[int | None, int | None]:
-    """Start and end of a <date_expression>, the end by its duration where none is written. Raises ValueError."""
+    """Return the start and end of a <date_expression>. If no end is given, it is computed from the duration. Raises
+    ValueError.
+    """
     start_text, end_text = condition.get("start"), condition.get("end")
     start, end = None, None
     written = zone
@@ -227,7 +232,7 @@ def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[
     duration = condition.find("duration")
     if (
         end is None and start is not None and duration is not None
-    ):  # by the clock on the wall: a day is a day when it is changed, too
+    ):  # in local time, so that a day remains a calendar day across a clock change
         end = written.moment(add_duration(start + written.offset(start), _duration_of(duration)))
     return start, end
 
@@ -273,39 +278,40 @@ def _date_holds(condition: etree._Element, given: RuleInput) -> bool:
     return True
 
 
-# What of a rule cannot be read, whatever node and moment it is for: told to whoever writes it, before it counts for anything.
+# Validation: find the parts of a rule that are invalid for any node and time, so that the author is warned before the
+# rule takes effect.
 
 
 class _EveryAttribute(dict[str, str]):
-    """A node that has all attributes, so that each condition is looked at."""
+    """The attributes of a node that has every attribute, so that every condition is evaluated."""
 
     def get(self, name: str, default: object = None, /) -> str:
         return "0"
 
 
 def unreadable(element: etree._Element, now: int) -> list[Said]:
-    """What cannot be read in the rules of an element, each problem once."""
+    """Return the problems in the rules of an element, without duplicates."""
     found: list[Said] = []
     for rule in element.iter("rule"):
         holder = rule.getparent()
         if holder is not None and holder.tag == "rule":
-            continue  # looked at with the one around it
+            continue  # evaluated as part of the enclosing rule
         given = RuleInput(now=now, node_attributes=_EveryAttribute())
         evaluate_rule(rule, given)
         found += given.problems
     return list(dict.fromkeys(found))
 
 
-# Sets of name-value pairs: which pairs apply, given rules, scores and references.
-# Sets with a higher score win, then later listed ones; within a set the first pair of a name wins. Cluster options, meta attributes,
-# parameters, node attributes and utilization are all read this way. Source: Pacemaker Explained, "Rules".
+# Sets of name-value pairs: which pairs apply, given rules, scores and references. A set with a higher score takes
+# precedence, and among equal scores the later set. Within a set, the first pair with a name wins. Cluster options, meta
+# attributes, parameters, node attributes and utilization are all read this way. Source: Pacemaker Explained, "Rules".
 
 
 Resolve = Callable[["etree._Element"], "etree._Element | None"]
 
 
 class IdIndex:
-    """Finds elements by id for id-ref. Built at the first question."""
+    """An index of elements by id, for resolving id-ref. It is built on the first lookup."""
 
     def __init__(self, root: etree._Element) -> None:
         self._root = root
@@ -321,18 +327,20 @@ class IdIndex:
         return self._index.get(f"{tag}#{identifier}")
 
     def resolve(self, element: etree._Element) -> etree._Element | None:
-        """The element that an id-ref stands for, or the element itself; None when the reference names nothing."""
+        """Return the target of the element's id-ref, or the element itself if it has none. Return None if the target
+        does not exist.
+        """
         reference = element.get("id-ref")
         return element if reference is None else self.find(reference, str(element.tag))
 
 
 class PairSets:
-    """The sets of one kind under an element, in the order of precedence, parsed once."""
+    """The name-value sets of one kind under an element, parsed once and sorted by precedence."""
 
     __slots__ = ("sets", "has_rules")
 
     def __init__(self, blocks: Iterable[etree._Element], resolve: Resolve, first_id: str | None = None) -> None:
-        """Read the sets, and put them in order. `first_id`: the set that wins over all others."""
+        """Parse and sort the sets. The set with the id `first_id` takes precedence over all others."""
         self.sets: list[tuple[int, int, str, list[etree._Element], list[tuple[str, str]]]] = []
         self.has_rules = False
         for block in blocks:
@@ -359,12 +367,15 @@ class PairSets:
             self.sets.sort(key=lambda entry: entry[:2])
 
     def apply(self, into: dict[str, str], given: RuleInput | None, overwrite: bool = False) -> None:
-        """Add what applies to `into`; what is there already stays unless `overwrite`. Without `given` no rule holds."""
+        """Add the pairs that apply to `into`. Existing entries are kept unless `overwrite` is set.
+
+        If `context` is None, sets that have rules are skipped.
+        """
         done: set[str] = set()
         for _, _, _, rules, pairs in self.sets:
             if rules and (given is None or not all(evaluate_rule(rule, given) for rule in rules)):
                 continue
-            if overwrite:  # within a set the last pair of a name counts then
+            if overwrite:  # in this mode, the last pair with a name wins within a set
                 for name, value in dict(pairs).items():
                     if name not in done:
                         into[name] = value
@@ -375,6 +386,7 @@ class PairSets:
 
 
 def _pair(element: etree._Element, resolve: Resolve) -> list[tuple[str, str]]:
+    """Return the (name, value) of an nvpair as a list of one item, or an empty list if it sets nothing."""
     name = element.get("name")
     if element.get("id-ref") is not None:
         found = resolve(element)

@@ -1,4 +1,5 @@
-"""A `<date_spec>`: which calendar fields a moment must have, as the clock on the wall shows them; and when that turns next.
+"""Evaluates a `<date_spec>`: whether the calendar fields of a local time are in the given ranges, and when that changes
+next.
 
 Source: Pacemaker Explained, "Date Specifications".
 """
@@ -16,15 +17,16 @@ from quorate.model.time import DAY, calendar_moment
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
-LOOK_DAYS = 40  # a turn that is farther away is looked for again then
+LOOK_DAYS = 40  # if there is no change within this time, the search is repeated then
 _RANGE = lazy_pattern(r"^(\d*)(?:(-)(\d*))?$")
-_CLOCK = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))  # name, length, highest value
+# name, length in seconds, highest value
+_CLOCK = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))
 _DAY_FIELDS = ("years", "months", "monthdays", "yeardays", "weekyears", "weeks", "weekdays", "moon")
 _FIELDS = frozenset((*_DAY_FIELDS, *(name for name, _, _ in _CLOCK)))
 
 
 class Range(msgspec.Struct, frozen=True):
-    """`low` to `high`, both included; None: open."""
+    """The inclusive range from `low` to `high`. None means unbounded."""
 
     low: int | None
     high: int | None
@@ -34,7 +36,7 @@ class Range(msgspec.Struct, frozen=True):
 
 
 def parse_range(text: str) -> Range:
-    """`5`, `1-5`, `5-`, `-5`. Raises ValueError."""
+    """Parse a range such as `5`, `1-5`, `5-` or `-5`. Raises ValueError."""
     text = text.strip()
     match = _RANGE.match(text)
     if match is None or text in ("", "-"):
@@ -46,7 +48,9 @@ def parse_range(text: str) -> Range:
 
 
 def phase_of_the_moon(year: int, yearday: int) -> int:
-    """The phase of the moon on a day. 0 is new, 4 is full, as date_spec counts them: the old rule by golden number and epact."""
+    """Return the phase of the moon as date_spec counts it: 0 is new and 4 is full. This uses the golden number and the
+    epact.
+    """
     golden = year % 19 + 1
     epact = (11 * golden + 18) % 30
     if epact == 24 or (epact == 25 and golden > 11):
@@ -55,7 +59,7 @@ def phase_of_the_moon(year: int, yearday: int) -> int:
 
 
 def read_fields(attributes: Iterable[tuple[str, str]]) -> dict[str, Range]:
-    """The range of each field of a date_spec. Raises ValueError."""
+    """Return the range of each field of a date_spec. Raises ValueError."""
     fields = {}
     for name, text in attributes:
         if name == "id":
@@ -66,9 +70,9 @@ def read_fields(attributes: Iterable[tuple[str, str]]) -> dict[str, Range]:
     return fields
 
 
-@functools.lru_cache(1024)  # one rule is asked for each resource and node
+@functools.lru_cache(1024)  # the same rule is evaluated for each resource and node
 def evaluate_spec(attributes: tuple[tuple[str, str], ...], now: int, zone: Zone) -> tuple[bool, int | None]:
-    """Whether it holds at `now`, and when this may turn next; None: never. Raises ValueError."""
+    """Return whether the spec matches at `now`, and when that may change next (None: never). Raises ValueError."""
     spec = _Spec(read_fields(attributes), zone)
     return spec.holds(now), spec.turn(now)
 
@@ -89,7 +93,10 @@ _ORDER = (
 
 
 def side_of(attributes: Iterable[tuple[str, str]], now: int, zone: Zone) -> int:
-    """-1: `now` is before it, 1: after, 0: it holds. The first field that does not fit says so, as for Pacemaker."""
+    """Return -1 if `now` is before the spec, 1 if it is after it, and 0 if it matches.
+
+    As in Pacemaker, the first field that does not match decides.
+    """
     fields, values = read_fields(attributes), _values(now, zone)
     for name in _ORDER:
         if name in fields and not fields[name].holds(values[name]):
@@ -104,10 +111,12 @@ def _values(moment: int, zone: Zone) -> dict[str, int]:
 
 
 class _Spec:
+    """A parsed date_spec in a time zone."""
+
     def __init__(self, fields: dict[str, Range], zone: Zone) -> None:
         self._zone = zone
         self._day = {name: fields[name] for name in _DAY_FIELDS if name in fields}
-        self._clock = [  # without what always holds, so that a turn is found in few steps
+        self._clock = [  # without fields that always match, so that a change is found in few steps
             (name, unit, fields[name])
             for name, unit, top in _CLOCK
             if name in fields and not (fields[name].holds(0) and fields[name].holds(top))
@@ -120,13 +129,18 @@ class _Spec:
         return self._failing(moment) is None
 
     def _failing(self, moment: int) -> int | None:
-        """The length of the coarsest unit that does not fit at `moment`: a day, an hour, a minute, a second."""
+        """Return the length of the coarsest unit (day, hour, minute or second) that does not match at `moment`, or None
+        if all match.
+        """
         values = _values(moment, self._zone)
         if not all(field.holds(values[name]) for name, field in self._day.items()):
             return DAY
         return next((unit for name, unit, field in self._clock if not field.holds(values[name])), None)
 
     def turn(self, now: int) -> int | None:
+        """Return when the result changes next, or the end of the lookahead if that comes first. Return None if it never
+        changes.
+        """
         if self._is_impossible or self._is_over(now) or not (self._day or self._clock):
             return None
         held = self.holds(now)
@@ -143,6 +157,6 @@ class _Spec:
         return years is not None and years.high is not None and calendar_moment(now, self._zone).years > years.high
 
     def _next(self, moment: int, unit: int) -> int:
-        """The moment at which the clock on the wall comes to the next whole `unit`, or is changed before."""
+        """Return when local time reaches the next whole `unit`, or when the UTC offset changes if that is earlier."""
         local = moment + self._zone.offset(moment)
         return self._zone.first_other(moment, moment + unit - local % unit)

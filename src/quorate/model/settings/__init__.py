@@ -1,11 +1,12 @@
-"""The settings of one node as quorate.toml gives them: the keys, their bounds, and what must be equal everywhere.
+"""The settings of one node, as read from quorate.toml.
 
-Decided here: what the settings are as values, what must be equal on all nodes, and what is unwise though allowed. The keys
-with their bounds and defaults are in `options`, the rules between keys in `parser`; whether the
-machine fits the file (addresses that are not local, ports in use, devices, rights of files) is `quorate check`.
+This module defines the settings as values, which of them must be equal on all nodes, and the warnings about settings
+that are allowed but unwise. The keys with their bounds and defaults are in `options`, and the rules between keys are in
+`parser`. `quorate check` verifies that the machine matches the file (local addresses, ports in use, devices, file
+permissions).
 
-`Settings.parse` finds every mistake at once and raises them together as `SettingsError`; each names its place and what
-to do. The file is TOML 1.0, read as text: this module opens nothing.
+`Settings.parse` finds all errors in one pass and raises them together as `SettingsError`. Each error gives its location
+and a remedy. The file is TOML 1.0 and is passed in as text: this module opens no files.
 """
 
 from __future__ import annotations
@@ -48,15 +49,16 @@ FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 
 
 def text_of_file(data: bytes, source: str) -> str:
-    """The text of quorate.toml as it was read (up to FILE_BYTES_MAX + 1 bytes of it). Raises SettingsError."""
-    from quorate.model.files import toml  # as in `Settings.parse`
+    """Decode the contents of quorate.toml, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises
+    SettingsError.
+    """
+    from quorate.model.files import toml  # imported late, as in `Settings.parse`
 
     return toml.text_of(data, source, say("mistakes.no-configuration"))
 
 
 class Settings(SharedSettings, frozen=True):
-    """A valid quorate.toml. Nodes are sorted by id, links stand in the order of the file. `accepted`: findings of the doctor
-    that somebody lives with, and why."""
+    """The contents of a valid quorate.toml. Nodes are sorted by id, and links are in file order."""
 
     cluster: str
     node: str
@@ -77,19 +79,23 @@ class Settings(SharedSettings, frozen=True):
     alerts: AlertsTable = msgspec.field(default_factory=AlertsTable)
     console: ConsoleTable = msgspec.field(default_factory=ConsoleTable)
     store: StoreTable = msgspec.field(default_factory=StoreTable)
+    # the findings of `quorate doctor` that the operator has accepted, with the reasons
     accepted: Mapping[str, str] = msgspec.field(default_factory=dict)
     source: str = ""
 
     @staticmethod
     def parse(text: str, source: str) -> Settings:
-        """Read the text of quorate.toml. Raises SettingsError with every mistake in `text`. `source` is the file's name for messages."""
-        from .parser import SettingsReader  # most who know the settings never read the file: 20 ms of a start
+        """Parse the text of quorate.toml. Raises SettingsError with all errors in `text`. `source` is the file name for
+        messages.
+        """
+        # most importers never parse the file; this saves them 20 ms at start-up
+        from .parser import SettingsReader
 
         return SettingsReader(text, source).settings(Settings)
 
     @staticmethod
     def parse_bytes(data: bytes, source: str) -> Settings:
-        """Read quorate.toml like `parse`, from the file as it was read (up to FILE_BYTES_MAX + 1 bytes of it)."""
+        """Parse quorate.toml like `parse`, but from its bytes, of which the caller has read up to FILE_BYTES_MAX + 1."""
         return Settings.parse(text_of_file(data, source), source)
 
     @property
@@ -101,7 +107,7 @@ class Settings(SharedSettings, frozen=True):
         return self.me.id
 
     def name_of(self, node_id: int) -> str | None:
-        """The name of a node id, None for one that the file does not know."""
+        """Return the name of the node with this id, or None if the file has no such node."""
         return next((node.name for node in self.nodes if node.id == node_id), None)
 
     def id_of(self, name: str) -> int | None:
@@ -109,14 +115,16 @@ class Settings(SharedSettings, frozen=True):
 
     @property
     def my_links(self) -> tuple[Link, ...]:
-        """The links that end at this node: every one over a network, and the serial links with a device here."""
+        """Return the links of this node: all network links, and the serial links that have a device here."""
         return tuple(link for link in self.links if not isinstance(link, SerialLink) or self.node in link.devices)
 
     def digest(self) -> str:
-        """Over what must be equal on all nodes: nodes that differ in it refuse to form one cluster.
+        """Return a digest of the settings that must be equal on all nodes. Nodes with different digests refuse to form
+        a cluster.
 
-        Paths, devices and times of the local machine may differ; `token_ms` may not, since each side's patience is
-        part of the other's safety."""
+        Local paths, devices and timeouts may differ. `token_ms` may not, because each node's safety depends on how long
+        the others wait.
+        """
         shared: dict[str, Any] = {
             "cluster": self.cluster,
             "engine": self.engine,
@@ -125,7 +133,7 @@ class Settings(SharedSettings, frozen=True):
             "nodes": [[node.name, node.id, node.votes] for node in self.nodes],
             "links": [_shared_facts(link) for link in self.links],
         }
-        # what is left at its default stays out, so that an older version's digest is the same
+        # Settings at their default are omitted, so that an older release computes the same digest.
         shared |= not_at_default(self)
         if self.arbiters:
             shared["arbiters"] = [msgspec.to_builtins(arbiter) for arbiter in self.arbiters]
@@ -140,16 +148,16 @@ class Settings(SharedSettings, frozen=True):
         return hashlib.sha256(json.dumps(shared, sort_keys=True).encode()).hexdigest()[:32]
 
     def advice(self) -> tuple[Advice, ...]:
-        """What is allowed but unwise."""
+        """Return advice about settings that are allowed but unwise."""
         return tuple(_advice(self))
 
     def warnings(self) -> tuple[str, ...]:
-        """The same in sentences with the remedy."""
+        """Return the advice as text, including the remedies."""
         return tuple(str(each) for each in self.advice())
 
 
 def _shared_facts(link: Link) -> list[Any]:
-    """What of a link must be equal on all nodes."""
+    """Return the properties of a link that must be equal on all nodes."""
     match link:
         case SerialLink():
             return [link.name, link.baud, sorted(link.devices)]
@@ -161,30 +169,29 @@ def _shared_facts(link: Link) -> list[Any]:
             return [link.name, link.port, sorted(link.addresses.items()), link.kind, link.broadcast]
 
 
-# What quorate.toml allows and is unwise all the same: a code, what it means, and what to write instead. `quorate check`, `quorate init` and
-# the log show these as warnings; `quorate doctor` has them among its findings, where each can be accepted by its code.
+# Advice about settings that are allowed but unwise. `quorate check`, `quorate init` and the log show it as warnings.
+# `quorate doctor` includes it in its findings, each of which can be accepted by its code.
 
 
 class Advice(msgspec.Struct, frozen=True, kw_only=True):
-    """A piece of advice on the settings. `what` and `remedy`: parts of one sentence. `lines`: to be written into the file, if that is all
-    there is to do."""
+    """A warning about the settings, with its remedy."""
 
     code: str
-    what: Sentence
-    remedy: Sentence
-    lines: tuple[str, ...] = ()
+    what: Sentence  # what is unwise
+    remedy: Sentence  # what to do about it; continues the sentence that `what` begins
+    lines: tuple[str, ...] = ()  # lines to write into the file, if that is all there is to do
 
     def __str__(self) -> str:
         return in_words(with_remedy(self.what, self.remedy))
 
 
 def _advice(settings: Settings) -> Iterator[Advice]:
-    """All advice on the settings, in the order in which it matters."""
+    """Yield all advice about the settings, the most important first."""
     yield from _on_nodes(settings)
     yield from _on_addresses(settings)
     yield from _on_quorum(settings)
     yield from _on_times(settings)
-    if {*settings.store.nodes} - {node.name for node in settings.nodes}:  # one was renamed or removed
+    if {*settings.store.nodes} - {node.name for node in settings.nodes}:  # a node was renamed or removed
         yield Advice(code="store-nodes", what=say("store.unknown-nodes"), remedy=say("store.write-two-nodes"))
 
 
@@ -205,7 +212,10 @@ def _on_nodes(settings: Settings) -> Iterator[Advice]:
 
 
 def _on_addresses(settings: Settings) -> Iterator[Advice]:
-    """A node whose two addresses are in each other's place. Its links work while both networks are routed, or all are well."""
+    """Warn about a node whose addresses on two links are swapped.
+
+    This can go unnoticed, because its links work as long as both networks are routed or nothing has failed.
+    """
     ends = [(link, link.addresses) for link in settings.links if not isinstance(link, SerialLink)]
     for (first, here), (second, there) in itertools.combinations(ends, 2):
         for node in settings.nodes:
@@ -220,11 +230,11 @@ def _on_addresses(settings: Settings) -> Iterator[Advice]:
                     what=say("advice.addresses-crossed", node=node.name, first=first.name, second=second.name),
                     remedy=say("advice.swap-addresses", link=first.name, node=node.name),
                 )
-                break  # of two nodes either may be the wrong one
+                break  # with two nodes, either may be the wrong one
 
 
 def _is_nearer(address: str, one: str, other: str) -> bool:
-    """Whether it has more leading bits in common with `one`."""
+    """Return whether `address` shares more leading bits with `candidate` than with `other`."""
     own, first, second = map(ipaddress.ip_address, (address, one, other))
     if not own.version == first.version == second.version:
         return False
@@ -232,6 +242,7 @@ def _is_nearer(address: str, one: str, other: str) -> bool:
 
 
 def _second_link(settings: Settings) -> tuple[str, ...]:
+    """Return the TOML lines of a template for an additional link."""
     known = {link.name for link in settings.links}
     name = next(f"net{number}" for number in range(9) if f"net{number}" not in known)
     addresses = ", ".join(f'{node.name} = "ADDRESS"' for node in settings.nodes)

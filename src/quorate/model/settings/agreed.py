@@ -1,7 +1,8 @@
-"""What all nodes of a cluster hold alike: the settings that are replicated state (docs/decisions/0162).
+"""The agreed settings: the cluster-wide settings, which are replicated to all nodes (docs/decisions/0162).
 
-`Agreed` stands in the CIB as one line of JSON, in a property set of its own. quorate.toml is written from it, and gives the first
-one. What is a machine's own (its name, paths, devices of the watchdog, users) is in `Settings` alone.
+`Agreed` is stored in the CIB as one line of JSON, in its own property set. Its initial value comes from quorate.toml,
+and afterwards that file is rewritten from it. Node-local settings (the node's name, paths, watchdog devices, users) are
+only in `Settings`.
 """
 
 from __future__ import annotations
@@ -27,19 +28,19 @@ if TYPE_CHECKING:
 
 SET = "quorate-settings"
 NAME = "quorate-settings"
-_AS_IN_A_FILE = (*SHARED, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` has, too
+_AS_IN_A_FILE = (*SHARED, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` also has
 
 
 class AgreedError(ValueError):
-    """Text that is no settings: damaged, or from a newer release."""
+    """The text is not valid settings: it is corrupt, or comes from a newer release."""
 
 
 class Agreed(SharedSettings, frozen=True, omit_defaults=True):
-    """The settings that all nodes hold alike. `epoch` grows with each change; 0: of a file, never agreed. `identity`: of the cluster,
-    random, for life. `former`: of a change that is not over; both must give a majority, and of each time the longer counts. `awaited`:
-    nodes that were added and have not been here yet: nothing has ever run on them.
+    """The settings that are the same on all nodes.
 
-    The order of the fields is that of the stored text and of messages. The inherited ones come last, because only they are `kw_only`."""
+    The field order is also the order in the stored text and in messages. The inherited fields come last, because only
+    they are `kw_only`.
+    """
 
     cluster: str
     nodes: tuple[ConfiguredNode, ...]  # sorted by id
@@ -48,15 +49,18 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     token_ms: int
     quorum: Quorum
     arbiters: tuple[Arbiter, ...] = ()
-    watchdog_ms: int = 0  # 0: the nodes have none
-    epoch: int = 0
-    identity: str = ""
+    watchdog_ms: int = 0  # 0: the nodes have no watchdog
+    epoch: int = 0  # increases with each change; 0: read from a file and never agreed
+    identity: str = ""  # a random id that the cluster keeps for life
+    # The previous settings, while a change is in progress. Quorum then needs a majority under both, and the longer of
+    # each timeout applies.
     former: Agreed | None = None
+    # nodes that were added but have not joined yet, so nothing has ever run on them
     awaited: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, chosen: Settings) -> Agreed:
-        """What a file says of it."""
+        """Return the cluster-wide part of a node's settings."""
         watchdog_ms = chosen.watchdog.timeout_ms if chosen.watchdog.device else 0
         return cls(**{name: getattr(chosen, name) for name in _AS_IN_A_FILE}, watchdog_ms=watchdog_ms)
 
@@ -70,27 +74,34 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
 
     @property
     def text(self) -> str:
-        """One line, the same for equal values."""
+        """Return the settings as one line of JSON. Equal settings give the same text."""
         return msgspec.json.encode(self, order="deterministic").decode()
 
     def says_the_same(self, other: Agreed) -> bool:
-        """Whether both are the same settings, whatever the epochs, the identity, a change that is under way, and who has been here."""
+        """Return whether the settings are equal, ignoring `epoch`, `identity`, `former` and `awaited`."""
         return self.bare == other.bare
 
     @property
     def bare(self) -> Agreed:
+        """Return the settings without `epoch`, `identity`, `former` and `awaited`."""
         return msgspec.structs.replace(self, epoch=0, identity="", former=None, awaited=())
 
     def with_links_of(self, file: Agreed) -> Agreed:
-        """These settings with the links of a node's file, if they reach every node: links give no right, and a cluster that was carried to
-        another network must find itself."""
+        """Return these settings with the links from a node's file, if those links reach every node.
+
+        Links grant no permission to run resources or to fence, and the nodes of a cluster that was moved to another
+        network must still find each other.
+        """
         names = {node.name for node in self.nodes}
         networks = [link for link in file.links if not isinstance(link, SerialLink)]
         reaches = bool(networks) and all(names <= set(link.addresses) for link in networks)
         return msgspec.structs.replace(self, links=file.links) if reaches else self
 
     def with_times_of(self, former: Agreed) -> Agreed:
-        """What counts while some nodes may still work by `former`: of each time the longer, and off what either has switched off."""
+        """Return the settings that apply while some nodes may still use `former`.
+
+        Each timeout is the longer of the two, and anything that either has disabled is disabled.
+        """
         return msgspec.structs.replace(
             self,
             token_ms=max(self.token_ms, former.token_ms),
@@ -108,17 +119,19 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
         return tuple(node.name for node in self.nodes)
 
     def names_since(self, former: Agreed) -> tuple[tuple[str, str], ...]:
-        """(former name, name) of each node that is called otherwise; its id is the same."""
+        """Return (old name, new name) for each node that was renamed. Nodes are matched by id."""
         names = {node.id: node.name for node in self.nodes}
         return tuple((node.name, names[node.id]) for node in former.nodes if names.get(node.id, node.name) != node.name)
 
     def over(self, local: Settings) -> Settings:
-        """The settings of the node whose file `local` is, with what was agreed in place of the file's."""
+        """Return a node's settings `local`, with the agreed values in place of those from its file."""
         return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _AS_IN_A_FILE})
 
 
 def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
-    """What `other` says otherwise, a few words for each: "node n3 is missing", "token_ms is 2000 instead of 1000"."""
+    """Return a short message for each difference in `other`, such as "node n3 is missing" or "token_ms is 2000 instead
+    of 1000".
+    """
     found: list[Sentence] = []
     for what, ours, theirs in (
         ("node", {each.name: each for each in agreed.nodes}, {each.name: each for each in other.nodes}),
@@ -153,8 +166,10 @@ def _plain(value: object) -> str:
 
 
 def agreed_in(cib: Cib) -> Agreed | None:
-    """The agreed settings, as they stand in their own set of the CIB; None if nothing was agreed yet. Raises AgreedError. Read once for
-    each state of the configuration."""
+    """Return the agreed settings from the CIB, or None if nothing has been agreed yet. Raises AgreedError.
+
+    The result is cached until the configuration changes.
+    """
     known = cib.derived.get(SET)
     if known is None or known[0] != cib.configuration_changes:
         text = _text_in(cib)
@@ -171,29 +186,32 @@ class _Read(msgspec.Struct, frozen=True):
 
 
 def has_place(cib: Cib, name: str) -> bool:
-    """Whether the agreed settings have a node of this name. False for a member that was removed, or was given another name and does not
-    know it yet."""
+    """Return whether the agreed settings have a node with this name.
+
+    This is False for a member that was removed, or that was renamed and does not know it yet.
+    """
     agreed = agreed_in(cib)
     return agreed is None or any(name in each.names for each in (agreed, agreed.former) if each is not None)
 
 
 def _text_in(cib: Cib) -> str:
-    """The line itself; empty: there is none."""
+    """Return the JSON line from the CIB, or "" if there is none."""
     from quorate.model.cib.nvpairs import own_set_value
 
     return own_set_value(cib, SET, NAME)
 
 
-# The form of `STATE_DIR/settings`: what the cluster agreed on last, for the start of a node.
-# One line with the number of the format and a checksum, then the settings as they stand in the CIB. The CIB is the truth; this copy lets
-# the engine begin by the right nodes and links, and tells to which cluster the directory belongs.
+# The format of `STATE_DIR/settings`, which holds the last agreed settings for use when the node starts. The first line
+# has the format number and a checksum. The settings follow, as they are stored in the CIB. The CIB is authoritative.
+# This copy lets the engine start with the right nodes and links, and identifies the cluster that the directory belongs
+# to.
 
 FORMAT = 1
 _HEAD = lazy_pattern(rb"quorate-settings (\d+)(?: sha256=([0-9a-f]{64}))?.*\n")
 
 
 class NewerFormat(Exception):
-    """Written by a newer release."""
+    """The file was written by a newer release."""
 
 
 def packed(agreed: Agreed) -> bytes:
@@ -202,7 +220,7 @@ def packed(agreed: Agreed) -> bytes:
 
 
 def unpacked(data: bytes) -> Agreed | None:
-    """The settings in a file's bytes; None for a file that is damaged. Raises NewerFormat."""
+    """Return the settings in the contents of the file, or None if it is corrupt. Raises NewerFormat."""
     head = _HEAD.match(data)
     if head is None:
         return None

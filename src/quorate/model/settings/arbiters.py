@@ -1,4 +1,8 @@
-"""The rules of quorate.toml about arbiters and about what of [quorum] goes together with them."""
+"""Parses and validates `[[arbiters]]` in quorate.toml, and the keys of [quorum] that may conflict with arbiters.
+
+An arbiter is a third party, such as a quorum device or a shared disk, that helps to decide which partition may
+continue.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,11 @@ from quorate.model.sentences import Said, say
 
 
 class ArbiterRules(ABC):
-    """The part of `reader.Reader` that reads `[[arbiters]]`; what it needs of the rest stands first."""
+    """The mixin of `parser.SettingsReader` that reads `[[arbiters]]`. The members that it needs from that class are
+    declared first.
+    """
 
-    faulty: set[Path]
+    faulty: set[Path]  # the paths of the keys for which an error was reported
 
     @abstractmethod
     def _mistake(self, path: Path, what: Said, remedy: Said) -> None: ...
@@ -51,7 +57,9 @@ class ArbiterRules(ABC):
         return found
 
     def _options(self, path: Path, given: dict[str, Any]) -> dict[str, str]:
-        """An arbiter's options as text by name: numbers and switches as they are written, a list of texts with spaces between."""
+        """Return an arbiter's options as strings. Numbers and booleans are spelled as in TOML, and a list is joined
+        with spaces.
+        """
         found: dict[str, str] = {}
         for name, value in given.items():
             if isinstance(value, bool):
@@ -106,7 +114,7 @@ class ArbiterRules(ABC):
             )
 
     def _check_quorum(self, quorum: dict[str, Any], names: list[str], arbiters: list[Arbiter]) -> None:
-        """What of [quorum] does not go together, with itself or with the arbiters."""
+        """Report keys of [quorum] that conflict with each other or with the arbiters."""
         voting = tuple(arbiter.name for arbiter in arbiters if arbiter.nature is Nature.VOTE)
         if quorum["two_node"] and voting:
             self._mistake(

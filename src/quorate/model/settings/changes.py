@@ -1,8 +1,11 @@
-"""The changes that commands make to a cluster's settings: the next `Agreed` from the present one.
+"""The changes that commands make to the cluster-wide settings. Each public function takes the current `Agreed` and
+returns the next one.
 
-Decided here: what a change brings with it (a third node ends `two_node`, an arbiter that votes takes its place), which ids and numbers
-are given, and the sentences for what cannot be. Whatever else is wrong says `settings_raw.examined`, by the rules of the file.
-Not decided here: whether the machines fit it (`peer_requests`), and when it holds (`core`).
+This module decides the side effects of a change (adding a third node or a voting arbiter disables `two_node`), assigns
+node ids and link numbers, and words the errors for impossible changes. The module `raw` validates the result by the
+rules of quorate.toml.
+
+`peer_requests` checks whether the machines match the new settings, and `core` decides when they take effect.
 """
 
 from __future__ import annotations
@@ -29,14 +32,14 @@ def _other(name: str, known: Sequence[str], what: str) -> ChangeError:
 
 
 def _there(near: Sequence[str], known: Sequence[str]) -> Sentence:
-    """What there is instead."""
+    """Return a message that suggests a close match, or else lists the known names."""
     if near:
         return say("changes.did-you-mean", name=near[0])
     return say("changes.there-are", names=tuple(known)) if known else say("changes.there-is-none")
 
 
 def _row(raw: Raw, table: str, name: str) -> Raw:
-    """The row of a table that has this name. Raises ChangeError where there is none of that name."""
+    """Return the row of a table that has this name. Raises ChangeError if there is none."""
     rows: list[Raw] = raw[table]
     found = next((row for row in rows if row["name"] == name), None)
     if found is None:
@@ -53,7 +56,9 @@ def _check_new(raw: Raw, table: str, name: str) -> None:
 
 
 def node_added(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1) -> Agreed:
-    """The settings with one more node. `addresses`: one for each link over a network, in their order."""
+    """Return the settings with a new node. `addresses` has one address for each network link, in the order of the
+    links.
+    """
     raw = raw_of(agreed)
     _check_new(raw, "nodes", name)
     could = _may_go_alone(raw)
@@ -64,7 +69,7 @@ def node_added(agreed: Agreed, name: str, addresses: Sequence[str], votes: int =
 
 
 def node_moved(agreed: Agreed, name: str, addresses: Sequence[str]) -> Agreed:
-    """The settings with other addresses for a node: as many as `node_added` takes."""
+    """Return the settings with new addresses for a node. `addresses` is as in `add_node`."""
     raw = raw_of(agreed)
     _row(raw, "nodes", name)
     _set_addresses(raw, name, addresses)
@@ -88,7 +93,9 @@ def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
 
 
 def _next_id(raw: Raw) -> int:
-    """The id for a new node. It is never one that was given to a node that is still remembered somewhere, as long as there are others."""
+    """Return the id for a new node. While higher ids are available, it avoids ids of removed nodes, which may still be
+    remembered somewhere.
+    """
     known = {node["id"] for node in raw["nodes"]}
     return (
         max(known) + 1 if max(known) < NODE_ID_MAX else next(each for each in itertools.count(1) if each not in known)
@@ -96,7 +103,7 @@ def _next_id(raw: Raw) -> int:
 
 
 def node_removed(agreed: Agreed, name: str) -> Agreed:
-    """The settings without a node. Cables that end at it are gone with it."""
+    """Return the settings without a node, and without its serial links."""
     raw = raw_of(agreed)
     _row(raw, "nodes", name)
     could = _may_go_alone(raw)
@@ -113,7 +120,7 @@ def node_removed(agreed: Agreed, name: str) -> Agreed:
 
 
 def node_renamed(agreed: Agreed, former: str, name: str) -> Agreed:
-    """The settings with another name for a node. Its id stays: by that it finds its new name."""
+    """Return the settings with a node renamed. The node keeps its id, by which it learns its new name."""
     raw = raw_of(agreed)
     row = _row(raw, "nodes", former)
     _check_new(raw, "nodes", name)
@@ -128,15 +135,18 @@ def node_renamed(agreed: Agreed, former: str, name: str) -> Agreed:
 
 
 def _may_go_alone(raw: Raw) -> bool:
-    """Two nodes, and nothing else that would part a tie."""
+    """Return whether there are exactly two nodes, and neither a voting arbiter nor a tie breaker."""
     votes = any(NATURES.get(arbiter["kind"]) is Nature.VOTE for arbiter in raw["arbiters"])
     return len(raw["nodes"]) == 2 and not votes and not raw["quorum"]["auto_tie_breaker"]
 
 
 def _fit_quorum(raw: Raw, could: bool) -> None:
-    """Fit [quorum] to the nodes and arbiters after a change. Two nodes without an arbiter go on alone once the other is fenced; more have a
-    majority, and so have two with an arbiter. `could`: as it was before the change; what somebody has set otherwise stays while nothing
-    changes in that."""
+    """Adjust [quorum] to the nodes and arbiters after a change.
+
+    Two nodes without an arbiter need `two_node`, so that one can continue once the other is fenced. More nodes, or two
+    with an arbiter, can form a majority. `needed_two_node` is the result of `_needs_two_node` before the change. As
+    long as that result stays the same, a value that the operator has set is kept.
+    """
     can, quorum = _may_go_alone(raw), raw["quorum"]
     if len(raw["nodes"]) < 3:
         quorum["last_man_standing"] = False
@@ -145,7 +155,10 @@ def _fit_quorum(raw: Raw, could: bool) -> None:
 
 
 def link_added(agreed: Agreed, name: str, ends: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
-    """The settings with one more link. `ends`: address or device of each node. `values`: other keys of the file, as text."""
+    """Return the settings with a new link.
+
+    `endpoints` has the address or device of each node. `values` has the link's other keys, as text.
+    """
     raw = raw_of(agreed)
     _check_new(raw, "links", name)
     link: Raw = {"name": name, "number": _next_number(raw), "kind": _kind_of(ends)}
@@ -159,8 +172,10 @@ def _kind_of(ends: Mapping[str, str]) -> str:
 
 
 def _next_number(raw: Raw) -> int:
-    """The number for a new link. Packets carry it: one of a link that was removed just now is not given again as long as there are
-    others."""
+    """Return the number for a new link.
+
+    Packets carry this number, so that of a recently removed link is avoided while higher numbers are available.
+    """
     known = {link["number"] for link in raw["links"]}
     above = max(known, default=-1) + 1
     return above if above <= 255 else next(each for each in itertools.count() if each not in known)
@@ -197,7 +212,9 @@ def engine_changed(agreed: Agreed, engine: str) -> Agreed:
 
 
 def options_set(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
-    """The keys of `SETTABLE` and of [quorum], and `votes.NODE`, as text."""
+    """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE`, keys of [quorum], or
+    `votes.NODE`.
+    """
     raw = raw_of(agreed)
     for name, text in values.items():
         if name.startswith(_VOTES):
@@ -232,7 +249,7 @@ def _no_option(name: str, raw: Raw) -> Sentence:
 
 
 def arbiter_added(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
-    """The settings with one more arbiter. One that votes takes the place of `two_node`."""
+    """Return the settings with a new arbiter. A voting arbiter replaces `two_node`."""
     raw = raw_of(agreed)
     _check_new(raw, "arbiters", name)
     could = _may_go_alone(raw)
@@ -253,7 +270,7 @@ def arbiter_changed(agreed: Agreed, name: str, values: Mapping[str, str]) -> Agr
 
 
 def arbiter_removed(agreed: Agreed, name: str) -> Agreed:
-    """The settings without an arbiter. Two nodes without any that votes have `two_node` again."""
+    """Return the settings without an arbiter. Two nodes that are left without a voting arbiter get `two_node` again."""
     raw = raw_of(agreed)
     _row(raw, "arbiters", name)
     could = _may_go_alone(raw)
@@ -263,7 +280,7 @@ def arbiter_removed(agreed: Agreed, name: str) -> Agreed:
 
 
 def _change_arbiter(row: Raw, values: Mapping[str, str]) -> None:
-    """Keys of the table, else of its options; an empty value removes an option."""
+    """Set keys of an arbiter's row. Any other key is set in its options, where an empty value removes it."""
     own = {option.name for option in OPTIONS if option.table == "arbiters"} - {"name", "kind", "options"}
     for key, text in values.items():
         if key in own:
@@ -275,7 +292,7 @@ def _change_arbiter(row: Raw, values: Mapping[str, str]) -> None:
 
 
 def _value(table: str, name: str, text: str) -> object:
-    """What stands in the file for it; a text that is none of its kind is left to the examination."""
+    """Convert text to the TOML value of a key. Text of the wrong type is returned unchanged, for validation to reject."""
     option = next((each for each in OPTIONS if (each.table, each.name) == (table, name)), None)
     if option is None:
         known = [each.name for each in OPTIONS if each.table == table]

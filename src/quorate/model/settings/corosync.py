@@ -1,17 +1,18 @@
-"""corosync.conf: written from quorate's settings, read, and checked against them. Pure text.
+"""Generates corosync.conf from quorate's settings, parses it, and checks it against them. This module does no I/O.
 
-Decided here: what a sound file for quorate is. knet with every udp link, aes256 and sha256, and times such that a peer is
-lost after quorate's `token_ms`, as with the embedded engine: Corosync forms a new ring after token plus consensus
-(corosync.conf(5)), so the two share `token_ms`, 5 to 6, and nothing is added for the number of nodes. Without
-encryption, with other nodes or addresses than quorate.toml's, or with times shorter than quorate is told to keep, a
-file is refused.
+A correct file uses knet over every udp link, with aes256 and sha256. Its timeouts make a peer count as lost after
+quorate's `token_ms`, as with the embedded engine. Corosync forms a new ring after token plus consensus
+(corosync.conf(5)), so `token_ms` is split between the two in the ratio 5 to 6, and nothing is added for the number of
+nodes. A file is rejected if it has no encryption, if its nodes or addresses differ from those in quorate.toml, or if
+its timeouts are shorter than quorate is configured for.
 
-The links' pings have times of their own, by the rules of libknet (threads_heartbeat.c, threads_tx.c): it looks at a link every
-200 ms, whatever the file says, and sends nothing over one that has not answered for knet_ping_timeout, until it has answered three
-times. So a link that is the only one is given up late: nothing takes over from it. One of several is given up soon enough for the
-others to carry the messages before a peer is lost. With `link_mode: active` they carry all of them at any time, so a cut cable loses
-none. Only an interface that is switched off still matters: until libknet gives its link up, it sends nothing over links with a higher
-number either.
+Link pings have separate timeouts, which follow the rules of libknet (threads_heartbeat.c, threads_tx.c). libknet polls
+each link every 200 ms, whatever the file says. If a link has not answered for knet_ping_timeout, nothing is sent over
+it until it has answered three times. A single link therefore gets a long timeout, because there is nothing to fail over
+to. With several links, the timeout is short enough for the others to carry the messages before a peer is lost.
+
+With `link_mode: active`, all links carry all messages, so a cut cable loses none. Only an interface that is switched
+off still matters: until libknet gives up on its link, it sends nothing over links with a higher number either.
 """
 
 from __future__ import annotations
@@ -30,23 +31,23 @@ CONF_FILE_DEFAULT = "/etc/corosync/corosync.conf"
 KEY_FILE_DEFAULT = "/etc/corosync/authkey"
 KEY_BYTES = 256
 _KEY_BYTES_MIN, _KEY_BYTES_MAX = 128, 4096
-LINKS_MAX = 8  # knet's
+LINKS_MAX = 8  # the limit of knet
 _TOKEN_DEFAULT, _COEFFICIENT_DEFAULT = 3000, 650
 PORT_DEFAULT = 5405
-_SLOW = 3  # times token_ms
+_SLOW = 3  # timeouts above this multiple of token_ms get a warning
 TIMES_COMMENT = "# Together token_ms"
-LINK_MODE = "link_mode: active"  # each message over all links
+LINK_MODE = "link_mode: active"  # send each message over all links
 _RETRANSMITS_DEFAULT = 4  # before a token counts as lost
-_RETRANSMIT_MS_MIN = 30  # Corosync refuses a file with less
-_LOOK_MS = 200  # how often libknet looks at its links
+_RETRANSMIT_MS_MIN = 30  # Corosync rejects a file with a lower value
+_LOOK_MS = 200  # how often libknet polls its links
 _PING_TIMEOUT_ALONE_MS, _PING_TIMEOUT_MS = 2000, 700
-_FORMER_PING_TIMEOUT_MS_MAX = 250  # what earlier versions wrote, with a fifth of it as the interval
-_TAKEOVER_MS = 300  # a look late, and the members find each other again
+_FORMER_PING_TIMEOUT_MS_MAX = 250  # written by earlier releases, with a fifth of it as the interval
+_TAKEOVER_MS = 300  # one late poll, plus the time for the members to find each other again
 _LISTENS = "00010000"  # __SO_ACCEPTCON of the kernel
 
 
 class ConfError(SaidError):
-    """The text is not a corosync.conf; names the line."""
+    """The text is not a valid corosync.conf. The message gives the line."""
 
     def __init__(self, source: str, line: int, what: Sentence, remedy: Said) -> None:
         self.place = say("flaws.line-of", element=source, line=line)
@@ -57,7 +58,9 @@ class ConfError(SaidError):
 
 
 class Section(msgspec.Struct):
-    """`values` in the order of the file; of a key that stands twice the last counts, as in Corosync."""
+    """A section of corosync.conf. `values` is in file order. If a key appears twice, the last value wins, as in
+    Corosync.
+    """
 
     name: str
     line: int = 0
@@ -68,7 +71,7 @@ class Section(msgspec.Struct):
         return [each for each in self.sections if each.name == name]
 
     def merged(self, name: str) -> Section:
-        """All sections of a name as one: Corosync reads them so."""
+        """Return all subsections with this name merged into one, as Corosync reads them."""
         merged = Section(name)
         for each in self.all(name):
             merged.line = merged.line or each.line
@@ -78,7 +81,7 @@ class Section(msgspec.Struct):
 
 
 class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that is wrong with a corosync.conf, or unwise. `severity` is "error" or "warning"."""
+    """An error or a warning about a corosync.conf. `severity` is "error" or "warning"."""
 
     severity: str
     place: Said
@@ -98,13 +101,15 @@ class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def times(token_ms: int) -> tuple[int, int]:
-    """Corosync's (token, consensus) that together are `token_ms`; consensus is at least 1.2 times the token."""
+    """Return Corosync's (token, consensus), which add up to `token_ms`. Consensus is at least 1.2 times the token."""
     token = token_ms * 5 // 11
     return token, token_ms - token
 
 
 def rings(settings: Settings) -> dict[int, UdpLink]:
-    """The links by Corosync's numbers, which are their own. Raises SaidError for what Corosync cannot do."""
+    """Return the udp links by their numbers, which Corosync uses too. Raises SaidError if Corosync cannot support the
+    links.
+    """
     if serial := _serial(settings):
         raise SaidError(say("conf.no-serial", links=serial))
     links = {link.number: link for link in settings.links if isinstance(link, UdpLink)}
@@ -122,7 +127,9 @@ def _serial(settings: Settings) -> tuple[str, ...]:
 
 
 def _retransmits(token: int) -> int:
-    """How often Corosync may send the token again while it waits for one: as often as it wants, or as a short one allows."""
+    """Return how often Corosync may retransmit the token: its default, or fewer times if the token timeout is too short
+    for that.
+    """
     fitting = (
         count for count in range(_RETRANSMITS_DEFAULT, 1, -1) if _retransmit_ms(token, count) >= _RETRANSMIT_MS_MIN
     )
@@ -146,14 +153,14 @@ def time_lines(token_ms: int) -> list[str]:
 
 
 class Pings(msgspec.Struct, frozen=True):
-    """How a link is watched. Milliseconds; `interval_ms` as libknet keeps it."""
+    """The ping timing of a link. `interval_ms` is the interval that libknet really uses."""
 
     interval_ms: int
     timeout_ms: int
 
     @property
     def is_steady(self) -> bool:
-        """Whether a link lives on when an answer is lost."""
+        """Return whether the link stays up when a single pong is lost."""
         return self.timeout_ms >= 2 * self.interval_ms + _LOOK_MS // 2
 
     def takes_over_within(self, token_ms: int) -> bool:
@@ -161,12 +168,13 @@ class Pings(msgspec.Struct, frozen=True):
 
 
 def _own_pings(is_alone: bool) -> dict[str, str]:
+    """Return the ping settings that quorate writes for a link. `is_only_link` is True if the cluster has no other link."""
     timeout = _PING_TIMEOUT_ALONE_MS if is_alone else _PING_TIMEOUT_MS
     return {"knet_ping_interval": str(_LOOK_MS), "knet_ping_timeout": str(timeout), "knet_pong_count": "2"}
 
 
 def _pings(interface: Mapping[str, str], token: int) -> Pings:
-    """The pings of a link, by Corosync's defaults where the file says nothing. Raises ValueError."""
+    """Return the ping timing of a link, with Corosync's defaults for missing keys. Raises ValueError."""
     pongs = int(interface.get("knet_pong_count", 0)) or 2
     interval = int(interface.get("knet_ping_interval", 0)) or token // (2 * pongs)
     timeout = int(interface.get("knet_ping_timeout", 0)) or token // pongs
@@ -174,7 +182,7 @@ def _pings(interface: Mapping[str, str], token: int) -> Pings:
 
 
 def _is_by_quorate(interface: Mapping[str, str]) -> bool:
-    """Whether the pings are what this version or an earlier one wrote, and not chosen by a person."""
+    """Return whether the ping settings were written by this or an earlier release of quorate, and not by a user."""
     given = {key: interface.get(key, "") for key in _own_pings(True)}
     if given in (_own_pings(True), _own_pings(False)):
         return True
@@ -186,8 +194,11 @@ def _is_by_quorate(interface: Mapping[str, str]) -> bool:
 
 
 def interface_lines(number: int, link: UdpLink, token_ms: int, known: Mapping[str, str], is_alone: bool) -> list[str]:
-    """The lines of a link's `interface` section. `known`: what the file says of it already. Pings that a person has chosen stay if they
-    serve."""
+    """Return the lines of a link's `interface` section.
+
+    `existing` has the values that the file already has for the link. A user's ping settings are kept if they are
+    adequate.
+    """
     chosen = {key: value for key, value in known.items() if key.startswith(("knet_ping_", "knet_pong_"))}
     if chosen and not _serve(chosen, token_ms, is_alone):
         known = {key: value for key, value in known.items() if key not in chosen}
@@ -205,7 +216,7 @@ def interface_lines(number: int, link: UdpLink, token_ms: int, known: Mapping[st
 
 def _serve(chosen: Mapping[str, str], token_ms: int, is_alone: bool) -> bool:
     if _is_by_quorate(chosen):
-        return False  # written anew, for the links that there are now
+        return False  # regenerate them for the current links
     try:
         pings = _pings(chosen, times(token_ms)[0])
     except ValueError:
@@ -223,9 +234,14 @@ def nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> list[str
 
 
 def is_pair(settings: Settings, root: Section | None = None) -> bool:
-    """Whether votequorum must let each of two nodes go on alone. It knows neither arbiters nor the tie breaker, and its no takes away the
-    quorum that these give (`core/quorum/rights`). Who may go on is decided there. `root`: of a file that there is. With a quorum device,
-    which has a vote, Corosync refuses `two_node`."""
+    """Return whether votequorum must let each of two nodes continue alone.
+
+    Votequorum knows nothing of quorate's arbiters or tie breaker, and if it denies quorum, that overrides the quorum
+    they give. `core/quorum/rights` decides which node may continue.
+
+    `root` is the existing file, if there is one. Corosync rejects `two_node` together with a quorum device, which has a
+    vote.
+    """
     has_device = root is not None and bool(root.merged("quorum").all("device"))
     others_decide = settings.quorum.auto_tie_breaker or any(arbiter.weight for arbiter in settings.arbiters)
     are_equal = len(settings.nodes) == 2 and all(node.votes == 1 for node in settings.nodes)
@@ -233,7 +249,7 @@ def is_pair(settings: Settings, root: Section | None = None) -> bool:
 
 
 def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
-    """The text of corosync.conf for these settings. Raises SaidError for settings that Corosync cannot do."""
+    """Return the text of corosync.conf for these settings. Raises SaidError if Corosync cannot support them."""
     links = rings(settings)
     if any(node.votes == 0 for node in settings.nodes) and settings.quorum.two_node:
         raise SaidError(say("conf.votes-of-two"))
@@ -264,7 +280,7 @@ def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
 
 
 def parse(text: str, source: str) -> Section:
-    """The sections of a corosync.conf. Raises ConfError."""
+    """Parse a corosync.conf and return its root section. Raises ConfError."""
     text = _as_corosync_sees(text, source)
     root = Section("")
     path = [root]
@@ -296,8 +312,11 @@ def parse(text: str, source: str) -> Section:
 
 
 def _as_corosync_sees(text: str, source: str) -> str:
-    """The text as Corosync reads it. A byte order mark belongs to the first word for it, so that a section behind it does not count; before
-    a comment it does no harm. Raises ConfError."""
+    """Return the text without a byte order mark, and reject an encoding that Corosync would misread. Raises ConfError.
+
+    Corosync takes a byte order mark as part of the first word, so it ignores a section that follows the mark. Before a
+    comment, the mark is harmless.
+    """
     if "\0" in text:
         raise ConfError(source, 1, say("conf.no-utf8"), say("conf.save-as-utf8"))
     bare = text.removeprefix("\ufeff")
@@ -307,7 +326,7 @@ def _as_corosync_sees(text: str, source: str) -> str:
 
 
 def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[ConfProblem]:
-    """What is wrong with a file, or unwise, for a node with these settings."""
+    """Return the errors and warnings about a corosync.conf for a node with these settings."""
     try:
         root = parse(text, source)
     except ConfError as error:
@@ -330,7 +349,7 @@ def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> lis
     return found
 
 
-_Finding = tuple[str, str, Sentence, Said]  # severity, place, what is wrong, what to do
+_Finding = tuple[str, str, Sentence, Said]  # severity, location, problem, remedy
 
 
 def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
@@ -358,8 +377,9 @@ def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
 
 
 def effective_times(root: Section) -> tuple[int, int]:
-    """(token, consensus) in milliseconds as Corosync will run, by its defaults and the number of nodes. Raises
-    ValueError."""
+    """Return the (token, consensus) in milliseconds that Corosync will use, given its defaults and the number of nodes.
+    Raises ValueError.
+    """
     totem = root.merged("totem").values
     nodes = len(root.merged("nodelist").all("node"))
     token = int(totem.get("token", _TOKEN_DEFAULT))
@@ -369,7 +389,7 @@ def effective_times(root: Section) -> tuple[int, int]:
 
 
 def retransmission(root: Section) -> tuple[int, int]:
-    """The milliseconds after which Corosync sends the token again, and how often it does. Raises ValueError."""
+    """Return Corosync's token retransmit interval in milliseconds, and the number of retransmits. Raises ValueError."""
     totem = root.merged("totem").values
     token, _ = effective_times(root)
     retransmits = int(totem.get("token_retransmits_before_loss_const", 0)) or _RETRANSMITS_DEFAULT
@@ -377,19 +397,21 @@ def retransmission(root: Section) -> tuple[int, int]:
 
 
 def is_taken(root: Section) -> bool:
-    """Whether Corosync starts with this token. Raises ValueError."""
+    """Return whether Corosync can start with this token timeout. Raises ValueError."""
     return retransmission(root)[0] >= _RETRANSMIT_MS_MIN
 
 
 def is_outdated(root: Section, links: Collection[int]) -> bool:
-    """Whether the pings of a link are quorate's, of an earlier version or for another number of links."""
+    """Return whether a link has ping settings that quorate generated in an earlier release, or for a different number
+    of links.
+    """
     known = [interface(root, number) for number in links]
     own = _own_pings(len(links) == 1)
     return any(_is_by_quorate(each) and own.items() - each.items() for each in known)
 
 
 def interface(root: Section, number: int) -> dict[str, str]:
-    """What the file says of the link."""
+    """Return the values in the `interface` section of a link."""
     sections = root.merged("totem").all("interface")
     return next((each.values for each in sections if each.values.get("linknumber", "0") == str(number)), {})
 
@@ -416,14 +438,14 @@ def _check_times(root: Section, settings: Settings) -> Iterator[_Finding]:
 
 
 def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
-    """What libknet and Corosync make of the times beyond the token."""
+    """Check the timeouts that libknet and Corosync use in addition to the token: retransmits and link pings."""
     try:
         token, consensus = effective_times(root)
         retransmit_ms, retransmits = retransmission(root)
         links = [link for link in settings.links if isinstance(link, UdpLink)]
         watched = [(link, _pings(interface(root, link.number), token)) for link in links]
     except ValueError:
-        return  # told by the times, or by Corosync itself
+        return  # reported by `_check_times`, or by Corosync itself
     if not is_taken(root):
         what = say("conf.token-refused", token=token, retransmit_ms=retransmit_ms, least=_RETRANSMIT_MS_MIN)
         yield "error", "totem.token", what, say("conf.write-retransmits", retransmits=_retransmits(token))
@@ -513,8 +535,10 @@ def _same_address(given: str, wanted: str) -> bool:
 
 
 def running_faults(facts: Mapping[str, int | float | str], settings: Settings) -> list[Sentence]:
-    """What is wrong with a Corosync that runs already, by its map (keys of `totem.` and `runtime.config.totem.`): its file
-    may have been changed since it was started. Times that the map does not tell are not judged."""
+    """Return the problems of a running Corosync, based on the `totem.` and `runtime.config.totem.` keys of its cmap.
+
+    The file may have changed since Corosync started. Timeouts that are missing from the cmap are not checked.
+    """
     found: list[Sentence] = []
     cipher, secured = str(facts.get("totem.crypto_cipher", "")), facts.get("totem.secauth") == "on"
     if cipher in ("", "none") and not (secured and not cipher):
@@ -529,15 +553,20 @@ def running_faults(facts: Mapping[str, int | float | str], settings: Settings) -
 
 
 def answers(sockets: Iterable[str]) -> bool:
-    """Whether Corosync listens at one of the lines of /proc/net/unix: on the socket of its map, `cmap`. libqb makes it in the abstract
-    namespace (its name then ends with zero bytes; both are shown as @), or as a file where /etc/libqb/force-filesystem-sockets exists:
-    in the directory that libqb was built for, /tmp on Debian."""
+    """Return whether one of the given lines of /proc/net/unix is Corosync's `cmap` socket.
+
+    libqb creates the socket in the abstract namespace. Its name then starts and ends with zero bytes, which are shown
+    as @. If /etc/libqb/force-filesystem-sockets exists, libqb creates a file instead, in the directory that it was
+    built for (/tmp on Debian).
+    """
     return any(_is_map(line.strip().split(maxsplit=7)) for line in sockets)
 
 
 def _is_map(fields: list[str]) -> bool:
-    """Whether a line of /proc/net/unix is the socket of Corosync's map. `fields`: address, references, protocol, flags, type, state, inode,
-    name."""
+    """Return whether a line of /proc/net/unix is Corosync's cmap socket.
+
+    `fields` holds the address, references, protocol, flags, type, state, inode and name.
+    """
     if len(fields) < 8:
         return False
     name = fields[7]
@@ -545,7 +574,7 @@ def _is_map(fields: list[str]) -> bool:
 
 
 def key_problem(size: int, mode: int, owner: int) -> Said:
-    """What is wrong with Corosync's key file, and the remedy; "" for nothing."""
+    """Return what is wrong with Corosync's key file, with the remedy, or "" if nothing is."""
     if mode & 0o077:
         return with_remedy(say("conf.key-open", mode=f"{mode & 0o7777:04o}"), say("conf.close-key"))
     if owner != 0:
@@ -557,5 +586,5 @@ def key_problem(size: int, mode: int, owner: int) -> Said:
 
 
 def key_file(text: str, source: str) -> str:
-    """Where Corosync with this file looks for its key. Raises ConfError."""
+    """Return the path of the key file that Corosync uses with this configuration. Raises ConfError."""
     return parse(text, source).merged("totem").values.get("keyfile", KEY_FILE_DEFAULT)

@@ -1,10 +1,10 @@
-"""Other settings for a Corosync that runs: the texts of corosync.conf to be reloaded one after the other.
+"""Plans a settings change for a running Corosync, as a series of corosync.conf texts to write and reload.
 
-Corosync takes nodes, links and times while it runs (`corosync-cfgtool -R`), but no other address or port for a link that it has:
-such a link goes with one reload and comes back with the next, while another one carries the cluster. Tried with 3.1.7. Its link 0
-has to be in the file at every start.
+Corosync accepts changes to nodes, links and timeouts at run time (`corosync-cfgtool -R`), but not a new address or port
+for an existing link. Such a link is removed in one reload and added back in the next, while another link carries the
+traffic. This was tested with 3.1.7. Link 0 must be in the file whenever Corosync starts.
 
-What else stands in the file (log, options, a quorum device) is kept, comments too.
+The rest of the file (logging, options, a quorum device, comments) is preserved.
 """
 
 from __future__ import annotations
@@ -23,18 +23,19 @@ _BAD_TOKEN = ("conf.token-short", "conf.token-refused")
 
 
 class ReloadPlan(msgspec.Struct, frozen=True):
-    """How a running Corosync gets to other settings. `steps`: texts to write and reload; `final`: what has to be there at the next start;
-    `problem`: why the last of `steps` is not `final`; `is_asked`: whether the settings need it, and not only the links better times."""
+    """The steps that bring a running Corosync to new settings."""
 
-    steps: tuple[str, ...]
-    final: str
-    problem: Sentence | None = None
-    is_asked: bool = True
+    steps: tuple[str, ...]  # the texts to write and reload, in order
+    final: str  # the text that must be in place at the next start
+    problem: Sentence | None = None  # why the last step is not `final`
+    is_asked: bool = True  # the new settings require the change; False if it only improves the link timeouts
 
 
 def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
-    """Plan the way from a corosync.conf to one for the `following` settings. Raises ConfError for a file that is none, SaidError for
-    settings that Corosync cannot do."""
+    """Plan the reloads from the corosync.conf `text` to one for the `following` settings.
+
+    Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
+    """
     corosync_conf.write(following)
     root = corosync_conf.parse(text, "corosync.conf")
     faults = [each for each in corosync_conf.check(text, following) if each.severity == "error"]
@@ -59,8 +60,10 @@ def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
 
 
 def corrected(text: str, chosen: Settings) -> str:
-    """The file without times that an earlier version of quorate wrote, and with which links die or Corosync does not start. What a
-    person has written stays, and so does a file with faults, for whoever reads about them."""
+    """Replace timeouts from an earlier release of quorate that make links fail or keep Corosync from starting.
+
+    A user's values are kept. A file with errors is returned unchanged, so that it still matches the error messages.
+    """
     try:
         root = corosync_conf.parse(text, "corosync.conf")
         links = corosync_conf.rings(chosen)
@@ -74,13 +77,14 @@ def corrected(text: str, chosen: Settings) -> str:
 
 
 def _addresses(root: corosync_conf.Section, number: int) -> dict[str, str]:
-    """The addresses of a link in the file, by node."""
+    """Return the addresses that the file has for a link, by node name."""
     nodes = root.merged("nodelist").all("node")
     found = {node.values.get("name", ""): node.values.get(f"ring{number}_addr", "") for node in nodes}
     return {name: address for name, address in found.items() if address}
 
 
 def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
+    """Return whether the link is in the file with a different port or address."""
     before = _addresses(root, number)
     if not before:
         return False
@@ -91,7 +95,7 @@ def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
 def _rewritten(
     text: str, root: corosync_conf.Section, chosen: Settings, links: Mapping[int, UdpLink], keeps_times: bool
 ) -> str:
-    """The file with these nodes, links and times."""
+    """Return the file with its nodes, links and timeouts replaced."""
     totem = [] if "link_mode" in root.merged("totem").values else [f"    {corosync_conf.LINK_MODE}"]
     totem += [] if keeps_times else corosync_conf.time_lines(chosen.token_ms)
     for number, link in links.items():
@@ -100,7 +104,7 @@ def _rewritten(
         )
     quorum = [f"    expected_votes: {sum(node.votes for node in chosen.nodes)}"] if 0 not in links else []
     quorum += ["    two_node: 1"] if corosync_conf.is_pair(chosen, root) else []
-    quorum += [f"    wait_for_all: {int(chosen.quorum.wait_for_all)}"]  # else two_node switches it on
+    quorum += [f"    wait_for_all: {int(chosen.quorum.wait_for_all)}"]  # otherwise two_node enables it
     left_out = {("totem", key) for key in _TIMES if not keeps_times}
     left_out |= {("quorum", key) for key in ("expected_votes", "two_node", "wait_for_all")}
     lines = list(_kept(text, left_out, {"totem": totem, "quorum": quorum}))
@@ -108,9 +112,12 @@ def _rewritten(
 
 
 def _kept(text: str, left_out: Collection[tuple[str, str]], added: dict[str, list[str]]) -> Iterator[str]:
-    """All lines but the node list, the interfaces and these keys; `added` ends the first section of its name."""
+    """Yield all lines except the node list, the interfaces and `omitted_keys`.
+
+    The lines in `added` are appended to the first section with the corresponding name.
+    """
     path: list[str] = []
-    gone = 0  # the depth at which a section that is left out began
+    gone = 0  # the depth of the section that is being skipped; 0: none
     for line in text.rstrip().splitlines():
         word = line.strip()
         if word.endswith("{") and not word.startswith("#"):

@@ -1,4 +1,8 @@
-"""What a change of the settings comes to: a line for each thing that is different, and who may fail afterwards."""
+"""Describes a change of the cluster-wide settings to the user: one message per difference, and which nodes may fail
+afterwards.
+
+An arbiter is a third party, such as a lock service or a witness, that may have votes in addition to those of the nodes.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,11 @@ _WITH_LEASES = frozenset({"lock", "witness"})
 
 
 class Votes(msgspec.Struct, frozen=True, kw_only=True):
-    """The votes of a cluster, and how many give quorum. `may_fail`: how many nodes at once, whichever they are, while the arbiters
-    answer."""
+    """The vote counts of a cluster."""
 
     total: int
-    needed: int
-    may_fail: int
+    needed: int  # for quorum
+    may_fail: int  # how many nodes, whichever they are, may fail at once while the arbiters answer
 
 
 def votes(agreed: Agreed) -> Votes:
@@ -34,7 +37,7 @@ def votes(agreed: Agreed) -> Votes:
 
 
 def quorum_lost(agreed: Agreed, here: Collection[str]) -> Said:
-    """Why the nodes that are `here` would have no quorum by these settings; "" when they have."""
+    """Return why the `online` nodes would have no quorum under these settings, or "" if they would have quorum."""
     if agreed.quorum.two_node and here:
         return ""
     known, rights = votes(agreed), sum(arbiter.weight for arbiter in agreed.arbiters)
@@ -45,13 +48,18 @@ def quorum_lost(agreed: Agreed, here: Collection[str]) -> Said:
 
 
 def lines(former: Agreed, agreed: Agreed) -> tuple[Sentence, ...]:
-    """A change of the settings in sentences: what is added, gone and changed, then the votes if they are others, and from when on a new
-    arbiter's vote is there."""
+    """Return messages that describe a change of the settings.
+
+    They cover what was added, removed and changed, then the votes if they differ, and finally when the vote of a new
+    arbiter becomes available.
+    """
     return (*_changes(former, agreed), *_on_votes(former, agreed), *_not_yet(former, agreed))
 
 
 def _not_yet(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
-    """The votes are those of an arbiter that answers. A lock service does not at once."""
+    """Point out new arbiters that cannot vote at once. The vote counts assume that arbiters answer, but a lock service
+    takes time.
+    """
     known = {arbiter.name for arbiter in former.arbiters}
     fresh = tuple(each.name for each in agreed.arbiters if each.kind in _WITH_LEASES and each.name not in known)
     if fresh:
@@ -91,7 +99,7 @@ def _changes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
 
 
 def _links(former: Agreed, agreed: Agreed, renamed: Mapping[str, str]) -> Iterator[Sentence]:
-    """What has changed in the links. A link is known by its number."""
+    """Describe the changes to the links, which are matched by number."""
     before, after = ({link.number: link for link in each.links} for each in (former, agreed))
     for number, link in after.items():
         if number not in before:

@@ -1,6 +1,7 @@
-"""The keys of quorate.toml, each declared once: from here come the checks and the reference page.
+"""The keys of quorate.toml. Each is declared once, and validation and the reference page are derived from the
+declarations.
 
-A new key that all nodes share is declared in `model/shared_settings.py` instead.
+Declare a new cluster-wide key in `model/shared_settings.py` instead.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ BAUD_RATES = (9600, 19200, 38400, 57600, 115200, 230400, 460800, 921600)
 
 
 class SettingType(enum.Enum):
-    """What a value must be in the file; the text stands in messages and in the reference."""
+    """The type that a value must have in the file. The enum value appears in messages and in the reference page."""
 
     TEXT = "text"
     NAME = "name"  # letters, digits, "_", "-", "."
@@ -35,20 +36,19 @@ class SettingType(enum.Enum):
 
 
 class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
-    """The declaration of a key of quorate.toml. `table` is "" for the top, else one of `TABLES`. `required`: it must be written. `shared`:
-    a key of the top that all nodes have alike."""
+    """The declaration of a key of quorate.toml."""
 
-    table: str
+    table: str  # "" for a top-level key, otherwise one of `TABLES`
     name: str
     kind: SettingType
-    text: str
+    text: str  # the description for the reference page
     default: Any = None
     required: bool = False
-    shared: bool = False
+    shared: bool = False  # a top-level key that is the same on all nodes
     minimum: int | None = None
     maximum: int | None = None
     values: tuple[Any, ...] = ()
-    default_text: str = ""  # where the default depends on other values
+    default_text: str = ""  # describes a default that depends on other values
 
 
 def _row_of_shared(name: str) -> SettingsKey:
@@ -522,7 +522,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
 
 TABLES = ("quorum", "nodes", "links", "watchdog", "alerts", "console", "store", "arbiters", "doctor")
 
-# The keys of the top that all nodes have alike.
+# The top-level keys that are the same on all nodes.
 SHARED = tuple(option.name for option in OPTIONS if option.shared)
-# Of those, what `quorate set` changes: the cluster's name is for life, and the engine has a command of its own.
+# The shared keys that `quorate set` can change. The cluster name is permanent, and the engine has its own command.
 SETTABLE = tuple(name for name in SHARED if name not in ("cluster", "engine"))

@@ -1,6 +1,6 @@
-"""Reads quorate.toml: every mistake is found at once, and each names its line, its key and what to do.
+"""Parses and validates quorate.toml. All errors are found in one pass, and each gives its line, its key and a remedy.
 
-`Settings.parse` is the way in. After a mistake the reading goes on with a harmless value in its place.
+The entry point is `Settings.parse`. After an error, parsing continues with a placeholder value.
 """
 
 from __future__ import annotations
@@ -47,12 +47,14 @@ Whole = TypeVar("Whole")
 
 
 def _as_the_kernel_writes(address: str) -> str:
-    """Senders are known by their address, so there must be one way to write it."""
+    """Return the address as the kernel spells it. Senders are identified by address, so there must be only one
+    spelling.
+    """
     return str(ipaddress.ip_address(address))
 
 
 def _quorum_of(table: dict[str, Any]) -> Quorum:
-    """Two nodes wait for each other unless the file says otherwise."""
+    """Build the quorum settings. `wait_for_all` defaults to the value of `two_node`."""
     two_node, wait_for_all = bool(table["two_node"]), table["wait_for_all"]
     return Quorum(
         two_node=two_node,
@@ -65,7 +67,7 @@ def _quorum_of(table: dict[str, Any]) -> Quorum:
 
 
 class SettingsReader(ArbiterRules):
-    """One reading of one file: collects mistakes, so that all are found at once."""
+    """The parser for one file. It collects errors so that all of them are reported together."""
 
     def __init__(self, text: str, source: str) -> None:
         self.text = text
@@ -75,7 +77,9 @@ class SettingsReader(ArbiterRules):
         self.lines = lines_of(text)
 
     def settings(self, make: Callable[..., Whole]) -> Whole:
-        """Read and check the whole file. `make`: takes all that the file says, by name."""
+        """Parse and validate the whole file, and return the result of calling `make` with all values as keyword
+        arguments.
+        """
         raw = self._load()
         self._unknown_keys(raw)
         top = self._table("", (), raw)
@@ -137,7 +141,7 @@ class SettingsReader(ArbiterRules):
 
     def _check_token(self, shortest: object, token: object) -> None:
         if not isinstance(shortest, int) or not isinstance(token, int):
-            return  # told already
+            return  # already reported
         if shortest and not TOKEN_MS_MIN <= shortest <= token:
             self._mistake(
                 ("token_min_ms",),
@@ -145,7 +149,7 @@ class SettingsReader(ArbiterRules):
                 say("mistakes.token-between"),
             )
 
-    # -- shape --
+    # -- structure --
 
     def _load(self) -> dict[str, Any]:
         try:
@@ -164,7 +168,7 @@ class SettingsReader(ArbiterRules):
         value = raw.get(name)
         limit = NODES_MAX if name == "nodes" else LINKS_MAX
         if value is None or value == []:
-            # A node alone needs no heartbeat path.
+            # A single node needs no heartbeat link.
             if name == "nodes" or not _is_single(raw.get("nodes")):
                 self._mistake((name,), say("mistakes.no-rows", name=name), say("mistakes.write-rows", name=name))
             return []
@@ -175,7 +179,7 @@ class SettingsReader(ArbiterRules):
             self._mistake(
                 (name,), say("mistakes.many-rows", count=len(value), name=name, most=limit), say("mistakes.remove-some")
             )
-            raise SettingsError(self.mistakes[-1:])  # all else may only follow from it
+            raise SettingsError(self.mistakes[-1:])  # any other error may be a mere consequence of this one
         return value
 
     def _unknown_keys(self, raw: dict[str, Any]) -> None:
@@ -306,7 +310,7 @@ class SettingsReader(ArbiterRules):
         return UdpLink(name=name, port=port, addresses=addresses)
 
     def _numbers(self, links: list[dict[str, Any]]) -> list[int]:
-        """The number of each link in the file: as written, else the next that is free."""
+        """Return the number of each link: the one in the file, or else the next free one."""
         written = [link["number"] for link in links if link["number"] is not None]
         for number in sorted({each for each in written if written.count(each) > 1}):
             self._mistake(("links",), say("mistakes.number-twice", number=number), say("mistakes.own-number"))
@@ -314,7 +318,7 @@ class SettingsReader(ArbiterRules):
         return [next(free) if link["number"] is None else link["number"] for link in links]
 
     def _addresses(self, path: Path, given: Any, raw: dict[str, Any], names: list[str]) -> int | None:
-        """The version of IP that all have in common, None if there is none."""
+        """Validate the addresses of a link. Return the IP version that they all share, or None if there is none."""
         where = (*path, "addresses")
         if given is None:
             if "addresses" not in raw:
@@ -427,7 +431,7 @@ class SettingsReader(ArbiterRules):
                 )
 
     def _check_links(self, links: list[Link]) -> None:
-        """What two links must not share: a name, a socket (address and port), a group or broadcast address, a device."""
+        """Check that no two links share a name, a socket (address and port), a group or broadcast address, or a device."""
         names: dict[str, str] = {}
         common: dict[tuple[str, int], str] = {}
         sockets: dict[tuple[str, str, int], str] = {}
@@ -485,7 +489,7 @@ class SettingsReader(ArbiterRules):
             sockets[mine] = link.name
 
     def _check_paths_between(self, names: list[str], links: list[Link], complete: bool) -> None:
-        """Every pair of nodes needs a path; any valid link over a network joins all."""
+        """Check that every pair of nodes is connected. Any valid network link connects all nodes."""
         if not complete or not links or any(not isinstance(link, SerialLink) for link in links):
             return
         joined = {frozenset(link.devices) for link in links if isinstance(link, SerialLink)}
@@ -542,7 +546,7 @@ def _is_single(rows: Any) -> bool:
 
 
 def _fallback(option: SettingsKey) -> Any:
-    """A harmless value to go on with after a mistake, so that the rest can be checked."""
+    """Return the value to continue with if a key is missing or invalid, so that the rest can still be checked."""
     if option.required:
         return ""
     return option.default
@@ -567,7 +571,7 @@ def _wrong_kind(kind: SettingType, value: Any) -> Sentence | None:
 
 
 def _judged(kind: SettingType, value: Any) -> tuple[bool, str]:
-    """Whether it fits, and what is wrong if it does not."""
+    """Return whether the value has the right type, and the message code to use if it does not."""
     match kind:
         case SettingType.TEXT:
             return isinstance(value, str), "mistakes.no-text"
@@ -595,7 +599,9 @@ def _judged(kind: SettingType, value: Any) -> tuple[bool, str]:
 
 
 def _id_from_address(address: str | None) -> int | None:
-    """The low 31 bits of an IPv4 address, as Corosync does (corosync.conf(5), clear_node_high_bit)."""
+    """Return a node id from the low 31 bits of an IPv4 address, as Corosync does (corosync.conf(5),
+    clear_node_high_bit).
+    """
     if address is None:
         return None
     parsed = ipaddress.ip_address(address)

@@ -1,4 +1,6 @@
-"""What the settings of a node are made of: nodes, links, and the tables of quorate.toml."""
+"""The parts of a node's settings: nodes, links, and the other tables of quorate.toml, with the validation of those
+tables.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ LINKS_MAX = 8
 
 
 def host_and_port(text: str) -> tuple[str, int] | None:
-    """The address and port of `192.168.1.11:5480` or `[::1]:5480`; None for what is neither."""
+    """Split `192.168.1.11:5480` or `[::1]:5480` into address and port. Return None if the text has neither form."""
     address, _, port = text.rpartition(":")
     try:
         found = str(ipaddress.ip_address(address.removeprefix("[").removesuffix("]"))), int(port)
@@ -32,18 +34,17 @@ class ConfiguredNode(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UdpLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="udp"):
-    """A link by UDP unicast. `addresses` has one for every node of the cluster. `number`, of every kind of link: its own for life; packets
-    carry it."""
+    """A UDP unicast link."""
 
     name: str
     port: int
-    addresses: Mapping[str, str]
+    addresses: Mapping[str, str]  # one for every node of the cluster
     kind: ClassVar[str] = "udp"
-    number: int = 0
+    number: int = 0  # carried in packets; as for every kind of link, it never changes
 
 
 class MulticastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="multicast"):
-    """One datagram to `group` reaches all; each node sends from its own address in `addresses`."""
+    """A multicast link. One datagram to `group` reaches all nodes. Each node sends from its own address in `addresses`."""
 
     name: str
     port: int
@@ -55,7 +56,7 @@ class MulticastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind",
 
 
 class BroadcastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="broadcast"):
-    """One datagram to `broadcast` reaches all on the network of `addresses`."""
+    """A broadcast link. One datagram to `broadcast` reaches all nodes on the network of `addresses`."""
 
     name: str
     port: int
@@ -66,7 +67,7 @@ class BroadcastLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind",
 
 
 class SerialLink(msgspec.Struct, frozen=True, kw_only=True, tag_field="kind", tag="serial"):
-    """A link by a serial cable. `devices` has exactly two nodes."""
+    """A link over a serial cable. `devices` has entries for exactly two nodes."""
 
     name: str
     baud: int
@@ -80,17 +81,17 @@ Link = NetworkLink | SerialLink
 
 
 class Quorum(msgspec.Struct, frozen=True, kw_only=True):
-    """The values of [quorum]. `auto_tie_breaker_node`: "lowest", "highest", or names of nodes separated by spaces."""
+    """The values of [quorum]."""
 
     two_node: bool = False
     wait_for_all: bool = False
     last_man_standing: bool = False
     last_man_standing_window_ms: int = 10_000
     auto_tie_breaker: bool = False
-    auto_tie_breaker_node: str = "lowest"
+    auto_tie_breaker_node: str = "lowest"  # "lowest", "highest", or node names separated by spaces
 
     def tie_breakers(self, nodes: Sequence[ConfiguredNode]) -> tuple[str, ...]:
-        """Names of nodes in the order in which they break a tie; empty: nobody does. `nodes` in any order."""
+        """Return the node names in tie-breaking order, or () if there is no tie breaker. `nodes` may be in any order."""
         if not self.auto_tie_breaker:
             return ()
         if self.auto_tie_breaker_node in ("lowest", "highest"):
@@ -100,35 +101,36 @@ class Quorum(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The values of [watchdog]. `device` "": there is none."""
+    """The values of [watchdog]. `device` is "" if there is no watchdog."""
 
     device: str = ""
     timeout_ms: int = 15_000
 
 
-# [alerts] says as whom agents run, and where answers to alerts are received. What is told to whom stands in the CIB; here stands what a
-# writer of the CIB may not choose. [console] says where this node shows the cluster to browsers and programs. Nodes may differ in both.
-# [store] names the two nodes that keep the cluster's small store of values, and where clients of etcd find it (docs/store.md).
+# [alerts] sets the user that alert agents run as, and where answers to alerts are received. Alerts and their recipients
+# are in the CIB. This table has only what a user who can write the CIB must not control. [console] sets where this node
+# serves the web console and its API. Both tables may differ between nodes. [store] names the two nodes that hold the
+# cluster's small key-value store, and where etcd clients reach it (docs/store.md).
 
 
-Tell = Callable[[tuple[str | int, ...], Said, Said], None]  # takes a mistake: its key, what is wrong, the remedy
+Tell = Callable[[tuple[str | int, ...], Said, Said], None]  # reports an error: key path, problem, remedy
 
 
 _URL = lazy_pattern(r"https?://[^\s?#]+")
 
 
 class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
-    """The values of [alerts]. `listen`: (address, port) of the receiver of answers, None for none. `url`: under which people reach it."""
+    """The values of [alerts]."""
 
     user: str = ""
-    listen: tuple[str, int] | None = None
-    url: str = ""
+    listen: tuple[str, int] | None = None  # where answers to alerts are received; None: nowhere
+    url: str = ""  # the URL at which users reach that receiver
     certificate: str = ""
     certificate_key: str = ""
 
     @property
     def base(self) -> str:
-        """The beginning of links; empty where answers are received by command only."""
+        """Return the base URL for the links in alerts, or "" if answers are accepted only by command."""
         if self.url or self.listen is None:
             return self.url
         address, port = self.listen
@@ -137,7 +139,7 @@ class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def alerts_table(table: Mapping[str, Any], mistake: Tell) -> AlertsTable:
-    """Build [alerts] from the table's values; each mistake is told with its key, what is wrong and the remedy."""
+    """Build [alerts] from the table's values, and report errors through `add_error`."""
     listen = None
     if table["answer_listen"]:
         listen = host_and_port(str(table["answer_listen"]))
@@ -185,14 +187,13 @@ _NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 
 
 class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
-    """The values of [console]. `listen`: (address, port), None for no console. `metrics`: the same for Prometheus. `names`: under which
-    people reach the node."""
+    """The values of [console]."""
 
-    listen: tuple[str, int] | None = None
-    names: tuple[str, ...] = ()
+    listen: tuple[str, int] | None = None  # the address and port; None: no console
+    names: tuple[str, ...] = ()  # the host names at which users reach the node
     certificate: str = ""
     certificate_key: str = ""
-    metrics: tuple[str, int] | None = None
+    metrics: tuple[str, int] | None = None  # the address and port for Prometheus, or None
 
     @property
     def is_on(self) -> bool:
@@ -200,12 +201,14 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_plain(self) -> bool:
-        """Whether the console speaks without TLS: who listens to a loopback address is the machine itself."""
+        """Return whether the console uses plain HTTP. It does so on a loopback address, which only the local machine
+        can reach.
+        """
         return self.listen is None or (not self.certificate and ipaddress.ip_address(self.listen[0]).is_loopback)
 
 
 def console_table(table: Mapping[str, Any], mistake: Tell) -> ConsoleTable:
-    """Build [console] from the table's values; each mistake is told with its key, what is wrong and the remedy."""
+    """Build [console] from the table's values, and report errors through `add_error`."""
     for name in ("certificate", "certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
             mistake(
@@ -257,21 +260,23 @@ def _is_host(name: str) -> bool:
 
 
 ETCD_PORT = 2379
-PATRONI = {"postgres": "/service/"}  # its user and its keys, as Patroni and its packages have them
+PATRONI = {"postgres": "/service/"}  # the user and key prefix that Patroni and its packages use
 
 
 class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
-    """The values of [store]. `nodes`: two, or none for no store. `listen`: (address, port) for clients of etcd, such as Patroni; None for
-    none. `allow`: for each user of the machine, how the keys begin that are his."""
+    """The values of [store]."""
 
-    nodes: tuple[str, ...] = ()
-    listen: tuple[str, int] | None = None
+    nodes: tuple[str, ...] = ()  # two nodes, or none if there is no store
+    listen: tuple[str, int] | None = None  # the address and port for etcd clients such as Patroni, or None
+    # the key prefix of each local user
     allow: Mapping[str, str] = msgspec.field(default_factory=lambda: dict(PATRONI))
 
 
 def store_table(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
-    """Build [store] from the table's values. A name that no node has is advice, not a mistake: a node that was renamed must start all the
-    same."""
+    """Build [store] from the table's values.
+
+    An unknown node name is only a warning, not an error, because a node that was renamed must still start.
+    """
     nodes = tuple(table["nodes"] or ())
     if nodes and (len(nodes) != 2 or len({*nodes}) != 2):
         mistake(("store", "nodes"), say("store.two-nodes"), say("store.write-two-nodes"))
@@ -294,7 +299,9 @@ def store_table(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
 
 
 def _store_address(text: str, mistake: Tell) -> tuple[str, int] | None:
-    """The address and port at which the store listens. It must be on loopback: there the kernel knows who asks."""
+    """Return the address and port on which the store listens. It must be loopback, where the kernel can identify the
+    client.
+    """
     if not text:
         return None
     found = host_and_port(text)

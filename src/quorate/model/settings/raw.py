@@ -1,7 +1,8 @@
-"""The agreed settings as the plain values of quorate.toml, and judged by the same rules as the file.
+"""Converts the agreed (cluster-wide) settings to plain TOML values and back, validating them by the same rules as
+quorate.toml.
 
-`raw_of` gives what would be read from a file; changes are made to that. `examined` lets `parser` look at the result, and
-tells what is wrong with words of the settings instead of lines of a file.
+`to_raw` returns the values as they would be read from a file, and the caller changes them. `validate_raw` runs `parser`
+on the result. Its errors name the setting instead of a line of a file.
 """
 
 from __future__ import annotations
@@ -23,16 +24,16 @@ from .options import SHARED
 from .parser import SettingsReader
 
 Raw = dict[str, Any]
-_WATCHDOG = "/dev/watchdog"  # stands for whichever a node has: only the time is agreed
+_WATCHDOG = "/dev/watchdog"  # a placeholder for each node's device; only the timeout is cluster-wide
 _PLACE = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
 
 
 class ChangeError(SaidError):
-    """The settings cannot be changed so: one sentence on a line for each reason."""
+    """The change to the settings is not possible. The message has one line for each reason."""
 
 
 def raw_of(agreed: Agreed) -> Raw:
-    """The settings as plain values: each key with its value, whether it is the default or not. Yours to change."""
+    """Return the settings as plain values, including defaults. The caller may modify the result."""
     return {
         **{name: getattr(agreed, name) for name in SHARED},
         "quorum": msgspec.structs.asdict(agreed.quorum),
@@ -53,7 +54,7 @@ def _arbiter(arbiter: Arbiter) -> Raw:
 
 
 class _Given(SettingsReader):
-    """Reads values that are no text."""
+    """A settings parser that takes plain values instead of TOML text."""
 
     def __init__(self, raw: Raw) -> None:
         super().__init__("", "")
@@ -64,7 +65,9 @@ class _Given(SettingsReader):
 
 
 def examined(agreed: Agreed, raw: Raw) -> Agreed:
-    """`agreed` with the values of `raw`; addresses are spelled as the kernel does. Raises ChangeError with all that is wrong."""
+    """Validate `raw` and return `agreed` with its values, with addresses in canonical form. Raises ChangeError with all
+    errors.
+    """
     given = {**raw, "node": raw["nodes"][0]["name"]}
     if agreed.watchdog_ms:
         given["watchdog"] = {"device": _WATCHDOG, "timeout_ms": agreed.watchdog_ms}
@@ -82,7 +85,9 @@ def examined(agreed: Agreed, raw: Raw) -> Agreed:
 
 
 def _kept(agreed: Agreed, chosen: Settings) -> Agreed:
-    """The chosen settings, with what is no business of a file kept from `agreed`."""
+    """Return the cluster-wide part of `settings`, with the fields that no file has (epoch, identity, former) taken from
+    `agreed`.
+    """
     return msgspec.structs.replace(
         Agreed.of(chosen), epoch=agreed.epoch, identity=agreed.identity, former=agreed.former
     )
@@ -94,7 +99,9 @@ def _sentence(mistake: Mistake, raw: Raw) -> Said:
 
 
 def _where(key: str, raw: Raw) -> Iterator[str]:
-    """`link net0:`, `token_ms:`; nothing where the sentence says it itself."""
+    """Yield prefixes for an error, such as `link net0:` or `token_ms:`. Yield none if the message already names the
+    setting.
+    """
     if found := _PLACE.fullmatch(key):
         table, number, below = found[1], int(found[2]) - 1, found[3] or ""
         if table != "nodes":

@@ -1,7 +1,9 @@
-"""What a keeper of the fronts of an earlier release loads when it first needs the heartbeat addresses. Nothing else uses this module.
+"""A compatibility module that reads the heartbeat addresses for the volume export supervisor of an earlier release.
+Nothing else uses it.
 
-That keeper is not replaced by `quorate reload`. When it dies, its guardian forks the next one, which then reads quorate.toml with this
-module from the installed files. All modules around it are those of the earlier release, and `parser` does not fit them.
+`quorate reload` does not replace that supervisor process. When it dies, its guardian process forks a new one, which
+imports this module from the installed files when it first needs the addresses from quorate.toml. All other modules in
+that process are from the earlier release, and `parser` is not compatible with them.
 """
 
 from __future__ import annotations
@@ -21,7 +23,9 @@ class _LinkTable(msgspec.Struct, frozen=True):
 
 
 class NetworkLinks(msgspec.Struct, frozen=True):
-    """All of the settings that the keeper looks at: the links that have addresses, in the order of the file. Their ports are not read."""
+    """The only settings that the supervisor uses: the links that have addresses, in file order. Their ports are not
+    read.
+    """
 
     links: tuple[UdpLink, ...]
 
@@ -33,7 +37,7 @@ class Reader:
         self._text, self._source = text, source
 
     def settings(self, whole: type) -> NetworkLinks:
-        """Raises SettingsError."""
+        """Return the network links. `whole` is unused. Raises SettingsError."""
         try:
             tables = msgspec.convert(values_of(self._text).get("links", []), list[_LinkTable])
             return NetworkLinks(tuple(_link(table) for table in tables if table.addresses))

@@ -1,8 +1,9 @@
-"""quorate.toml written from what was agreed: comments, order, and the keys that are the machine's own stay as they are.
+"""Rewrites quorate.toml to match the agreed (cluster-wide) settings, preserving comments, order and node-local keys.
 
-The text is cut into blocks, one for each table with the comments directly above it. A block that has to change is edited by itself,
-one whose node, link or arbiter is gone is taken out, new ones come after the last of their kind. What comes out is read again; a
-file whose shape does not allow that (tables in one line, say) is written anew, with its values and without its comments.
+The text is split into blocks: one per table, with the comments directly above it. A block that must change is edited on
+its own. The block of a removed node, link or arbiter is deleted, and a new block goes after the last one of its kind.
+The result is parsed again to verify it. If the layout of the file defeats this (inline tables, for example), the file
+is regenerated with its values but without its comments.
 """
 
 from __future__ import annotations
@@ -25,11 +26,13 @@ if TYPE_CHECKING:
 
 _HEADER = lazy_pattern(r"\s*\[(\[?)\s*([A-Za-z0-9_.-]+)\s*\]\]?\s*(?:#.*)?")
 _DEFAULTS = {(option.table, option.name): option.default for option in OPTIONS}
-_KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # by which a row of the file is known again
+_KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # the key that identifies a row of each table
 
 
 def written(text: str, agreed: Agreed) -> str:
-    """The text of quorate.toml, changed so that it says what was agreed. Raises SettingsError for a `text` that is no configuration."""
+    """Return the text of quorate.toml, updated to the agreed settings. Raises SettingsError if `text` is not a valid
+    configuration.
+    """
     present = Settings.parse(text, "")
     if Agreed.of(present).says_the_same(agreed) and present.node == _own_name(present, agreed):
         return text
@@ -41,7 +44,7 @@ def written(text: str, agreed: Agreed) -> str:
 
 
 def text_of(agreed: Agreed) -> str:
-    """The part of a file that is the same on all nodes."""
+    """Return the part of quorate.toml that is the same on all nodes."""
     raw = raw_of(agreed)
     blocks = [_Block("", False, "")]
     _set_table(blocks, "", {name: raw[name] for name in SHARED})
@@ -53,11 +56,12 @@ def text_of(agreed: Agreed) -> str:
 
 
 def _own_name(present: Settings, agreed: Agreed) -> str:
-    """This node's name in the agreed settings. A node is known by its id; one that was removed keeps its name."""
+    """Return this node's name in the agreed settings, found by its id. A removed node keeps its name."""
     return agreed.name_of(present.node_id) or present.node
 
 
 def _says(text: str, present: Settings, agreed: Agreed) -> bool:
+    """Return whether `text` parses to the agreed settings plus the node-local ones of `present`."""
     try:
         found = Settings.parse(text, "")
     except SettingsError:
@@ -67,12 +71,12 @@ def _says(text: str, present: Settings, agreed: Agreed) -> bool:
 
 
 class _Block(msgspec.Struct):
-    """The text of one table of the file. `name` "": the top of the file. `is_row`: [[name]]. `place`: which row of its kind, from 0."""
+    """The text of one table of the file."""
 
-    name: str
-    is_row: bool
+    name: str  # "" for the top level
+    is_row: bool  # the header has the form [[name]]
     text: str
-    place: int = 0
+    place: int = 0  # the index among the rows of this table, from 0
 
 
 def _blocks(text: str) -> list[_Block]:
@@ -94,12 +98,14 @@ def _blocks(text: str) -> list[_Block]:
 
 
 def _is_below(name: str, block: _Block) -> bool:
-    """[arbiters.options]: of the arbiter above it."""
+    """Return whether a header such as [arbiters.options] belongs to the row above it."""
     return block.is_row and name.startswith(f"{block.name}.")
 
 
 def _left_over(text: str) -> str:
-    """What stands below a table that is taken out, parted from it by an empty line: a comment about something else."""
+    """Return the comments to keep when a table is removed. Those that follow it after an empty line are about something
+    else.
+    """
     lines = text.splitlines(keepends=True)
     last = max((at for at, line in enumerate(lines) if line.strip() and not line.lstrip().startswith("#")), default=-1)
     below = lines[last + 1 :]
@@ -109,8 +115,10 @@ def _left_over(text: str) -> str:
 
 
 def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> str:
-    """The text with the agreed values put in. `is_explicit`: ids of nodes and numbers of links are written out, also where the file leaves
-    them to be found."""
+    """Return the text with the agreed values filled in.
+
+    If `is_explicit` is set, node ids and link numbers are written out even where the file leaves them implicit.
+    """
     wanted, former = raw_of(agreed), raw_of(Agreed.of(present))
     blocks = _blocks(text)
     tables = {
@@ -128,7 +136,7 @@ def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> 
 
 
 def _in_order_of_file(name: str, raw: Raw, former: Raw) -> Sequence[Raw]:
-    """The rows of a table in the order of the file. Nodes are sorted once they are read; links and arbiters stand as in the file."""
+    """Return the rows of a table in file order. The parser sorts nodes, but keeps the order of links and arbiters."""
     if name != "nodes":
         return list(former[name])
     by_name = {row["name"]: row for row in former[name]}
@@ -149,7 +157,7 @@ def _set_table(blocks: list[_Block], name: str, values: Raw) -> None:
 def _set_rows(
     blocks: list[_Block], name: str, order: Sequence[Any], rows: dict[Any, Raw], key: str, is_explicit: bool
 ) -> None:
-    """Change, remove and add the rows of a table. `order`: the keys of the rows as they stand in the file."""
+    """Change, remove and add the rows of a table. `order` has the keys of the existing rows, in file order."""
     for block in [each for each in blocks if each.name == name]:
         row = rows.pop(order[block.place], None)
         if row is None:
@@ -163,14 +171,14 @@ def _set_rows(
 
 
 def _gap(text: str) -> str:
-    """What parts a new block from the one above it."""
+    """Return the newlines needed to separate a new block from the text above it."""
     return "" if not text or text.endswith("\n\n") else "\n" if text.endswith("\n") else "\n\n"
 
 
 def _change(
     block: _Block, pick: Callable[[TOMLDocument], Any], name: str, values: Raw, optional: Sequence[str] = ()
 ) -> None:
-    """Set values in a block. Only what says something else is touched. `optional`: keys that are not added."""
+    """Set values in a block, touching only those that differ. Keys in `optional` are not added if they are absent."""
     import tomlkit
 
     document = tomlkit.parse(block.text)
@@ -186,15 +194,16 @@ def _change(
         table[key] = tomlkit.value(_spelled(value))
         is_changed = True
     for key in [each for each in table if name in _KEYS and each not in values]:
-        del table[key]  # of a kind that it is no more
+        del table[key]  # the key belongs to the row's previous kind
         is_changed = True
     if is_changed:
         block.text = tomlkit.dumps(document)
 
 
 def _as_texts(options: Any) -> Any:  # noqa: ANN401 - whatever stood in the file
-    """The options of an arbiter with each value as text. Options of an arbiter may be written as numbers, switches or lists, and are read
-    as text."""
+    """Return an arbiter's options with each value as a string. They may be written as numbers, booleans or lists, but
+    are read as strings.
+    """
     if not isinstance(options, dict):
         return options
 
@@ -215,7 +224,7 @@ def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any
 
 
 def _new_row(name: str, row: Raw, is_explicit: bool) -> str:
-    """The text of a new row, as `quorate init` writes it: a node always with its id."""
+    """Return the text of a new row as `quorate init` writes it. A node always gets its id."""
     kept = {
         key: value
         for key, value in row.items()
@@ -241,7 +250,7 @@ def _key(name: str) -> str:
 
 
 def _anew(text: str, present: Settings, agreed: Agreed) -> str:
-    """The same values, as one would write them from nothing."""
+    """Return a newly generated file with the updated values, without the comments and layout of the old one."""
     import tomlkit
 
     raw, wanted = values_of(text), raw_of(agreed)

@@ -1,1 +1,3 @@
-"""What a node keeps of the configuration on its disk: the forms of the files."""
+"""The formats of the files in a node's state directory, and of the private node attributes in which nodes report their
+state.
+"""

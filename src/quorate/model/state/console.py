@@ -1,7 +1,11 @@
-"""Who may use the console: tokens, ended sessions and keys, as the courier carries them with the secrets of resources.
+"""The web console's credentials: API tokens, session revocations and keys.
 
-No resource of the CIB can have a name with ":", so none gets at these. Of two values the one with the higher version counts.
-`Book` is what a node's console is given of them: hashes of tokens, and a key to sign sessions with; never the authority's.
+They are stored as secrets of pseudo-resources, and the peer RPC service replicates them together with the secrets of
+real resources. No CIB resource can have ":" in its name, so none can access them. Of two values, the one with the
+higher version wins.
+
+`Book` is the credential registry that a node's console process receives. It has the token hashes and the session
+signing key, but never the key of the certificate authority.
 """
 
 from __future__ import annotations
@@ -16,23 +20,23 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import Secret
 from quorate.model.untrusted import decode_json
 
-USER: Final = "quorate-console"  # as which the console runs, where there is such a user
+USER: Final = "quorate-console"  # the console runs as this user, if it exists
 KEYS: Final = "quorate:console"
 TOKENS: Final = "quorate:tokens"
 CLOSED: Final = "quorate:closed"
-AUTHORITY: Final = "authority"  # its certificate and key, PEM
-SESSIONS: Final = "sessions"  # the key that signs them, hexadecimal
-BOOK, CERTIFICATE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # below RUN_DIR/console
+AUTHORITY: Final = "authority"  # the certificate authority's certificate and key, PEM
+SESSIONS: Final = "sessions"  # the key that signs sessions, hexadecimal
+BOOK, CERTIFICATE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
 TOKEN_NAME: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
-DUTY: Final = "duty"  # the purpose for which links of alerts are signed
+DUTY: Final = "duty"  # the signing purpose for the links in alerts
 
 Scope = Literal["read", "operate", "configure"]
 Kind = TypeVar("Kind", bound=msgspec.Struct)
 
 
 class Token(msgspec.Struct, frozen=True, kw_only=True):
-    """A token for the console's API, without its secret. Times are wall seconds."""
+    """A token for the console's API, without its secret. Times are wall-clock seconds."""
 
     name: str
     user: str
@@ -48,22 +52,26 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Closed(msgspec.Struct, frozen=True, kw_only=True):
-    """The sessions of `user` were closed. `at` grows with each closing, and ends the sessions that began under another value.
+    """A revocation of all sessions of `user`.
 
-    Sessions of earlier releases do not record that value. They end if they began until `at`, read as wall seconds.
+    `at` increases with each revocation, and invalidates the sessions that started under another value. Sessions from
+    earlier releases do not record that value. They are invalid if they started at or before `at`, read as wall-clock
+    seconds.
     """
 
     user: str
     at: int
 
     def secret(self, version: int) -> Secret:
-        """Named by a digest: names of users may have signs that a file's name has not."""
+        """Return this record as a secret. It is named by a digest, because user names may contain characters that file
+        names cannot.
+        """
         name = hashlib.sha256(self.user.encode()).hexdigest()[:32]
         return Secret(resource=CLOSED, parameter=name, value=msgspec.json.encode(self).decode(), changed_at=version)
 
 
 class Duty(msgspec.Struct, frozen=True, kw_only=True):
-    """What an alert was about, for who opens its link `until` then."""
+    """The signed contents of the link in an alert: what the alert was about. The link is valid until the time `until`."""
 
     node: str
     resource: str = ""
@@ -72,13 +80,12 @@ class Duty(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Book(msgspec.Struct, frozen=True, kw_only=True):
-    """What decides who may use the console: the key of sessions, the tokens, and the ended sessions. `url`: of this node's console, as
-    others reach it; "" where they do not."""
+    """The credential registry, which determines who may use the console."""
 
-    key: str = ""
-    url: str = ""
+    key: str = ""  # the session signing key
+    url: str = ""  # the URL at which others reach this node's console; "" if they cannot
     tokens: tuple[Token, ...] = ()
-    closed: dict[str, int] = {}
+    closed: dict[str, int] = {}  # `Closed.at` for each user whose sessions were revoked
 
 
 def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:
@@ -87,7 +94,9 @@ def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:
 
 
 def book_of(secrets: Iterable[Secret]) -> Book:
-    """The book that these secrets make. What another version has written and this one does not understand gives nobody a right."""
+    """Build the credential registry from these secrets. An entry from another release that cannot be decoded grants no
+    access.
+    """
     known = list(secrets)
     closed = (_read(secret, Closed) for secret in known if secret.resource == CLOSED)
     keys = (secret.value or "" for secret in known if (secret.resource, secret.parameter) == (KEYS, SESSIONS))

@@ -1,6 +1,8 @@
-"""What a node keeps of drills: the last check of each service ("could it start there?"), and the takeovers that were really tried.
+"""A node's record of drills: the last readiness check of each service, and the test failovers that were run.
 
-A small file beside the state, which every node writes. Nothing is decided by it: the doctor, the history and the proof read it.
+A readiness check asks whether other nodes could start the service. A drill really moves it and back. Every node keeps
+the record in a small file in its state directory. No cluster decision depends on it: only `quorate doctor`, the history
+and `quorate prove` read it.
 """
 
 from __future__ import annotations
@@ -20,16 +22,16 @@ BYTES_MAX = 4 * 1024 * 1024
 
 
 class Lack(msgspec.Struct, frozen=True, kw_only=True):
-    """What would hinder `services` on `node`. `error`: they would not start, or would not work; `warning`: they may."""
+    """A problem that would affect `services` on `node`."""
 
     node: str
     services: tuple[str, ...]
-    severity: Literal["error", "warning"]
-    said: Sentence
+    severity: Literal["error", "warning"]  # "error": they would not start or not work; "warning": they might
+    said: Sentence  # the localized description
 
 
 class ServiceCheck(msgspec.Struct, frozen=True, kw_only=True):
-    """The last check of a service. `service`: a primitive, looked at on `nodes` at `at` (wall seconds)."""
+    """The last readiness check of the primitive `service`. It ran on `nodes` at the time `at` (wall-clock seconds)."""
 
     service: str
     at: int
@@ -38,29 +40,28 @@ class ServiceCheck(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DrillStep(msgspec.Struct, frozen=True, kw_only=True):
-    """One move of a drill. `what`: "take-over" or "return". Milliseconds without an answer, as predicted and as a client has measured them;
-    -1: unknown."""
+    """One move of a drill: the failover, or the return. Durations of -1 are unknown."""
 
     what: Literal["take-over", "return"]
     origin: str
     target: str
-    predicted_ms: int = -1
-    measured_ms: int = -1
-    took_ms: int = -1  # until the cluster says that the service runs
+    predicted_ms: int = -1  # the predicted outage
+    measured_ms: int = -1  # the outage that a client measured
+    took_ms: int = -1  # until the cluster reported the service as running
 
 
 class Drill(msgspec.Struct, frozen=True, kw_only=True):
-    """A drill that was run. `outcome`: "done", or why it ended early. `version`: of the configuration, "admin_epoch.epoch.num_updates"."""
+    """A drill that was run."""
 
     id: str
     service: str
     at: int
-    by: str
-    is_hard: bool
-    version: str
+    by: str  # the user who ran it
+    is_hard: bool  # the active node's power was cut
+    version: str  # of the configuration: "admin_epoch.epoch.num_updates"
     steps: tuple[DrillStep, ...] = ()
-    outcome: str = ""
-    client: str = ""  # what was asked for an answer
+    outcome: str = ""  # "done", or why it ended early
+    client: str = ""  # what the client probed to measure the outage
 
     @property
     def is_done(self) -> bool:
@@ -72,7 +73,10 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
     drills: tuple[Drill, ...] = ()
 
     def with_news(self, news: DrillRecord) -> DrillRecord:
-        """Add news. It replaces the check of the same service and the drill with the same id, whatever times they carry."""
+        """Return the record with `updates` merged in.
+
+        They replace the check of the same service and the drill with the same id, regardless of timestamps.
+        """
         checked = {check.service for check in news.checks}
         checks = {
             check.service: check
@@ -86,7 +90,7 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
-    """A request to the couriers: each node adds the news to its file. Answer: True."""
+    """A peer RPC request that makes each node merge `news` into its file. The reply is True."""
 
     news: DrillRecord
 
@@ -99,14 +103,14 @@ def _newest(found: Iterable[ServiceCheck | Drill], most: int) -> tuple[ServiceCh
 
 
 def render(record: DrillRecord) -> bytes:
-    """The bytes of the file, without the oldest checks where the file would be too long to be read."""
+    """Return the contents of the file. The oldest checks are dropped if it would be too large to read back."""
     while len(data := msgspec.json.format(msgspec.json.encode(record)) + b"\n") > BYTES_MAX and record.checks:
         record = msgspec.structs.replace(record, checks=record.checks[len(record.checks) // 10 + 1 :])
     return data
 
 
 def parse(data: bytes) -> DrillRecord | None:
-    """The record in a file's bytes; None for what is no such file."""
+    """Return the record in the contents of the file, or None if they are invalid."""
     try:
         return decoded(_decoder, data)
     except msgspec.MsgspecError:

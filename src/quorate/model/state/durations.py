@@ -1,7 +1,7 @@
-"""How long the actions of each resource have taken on this node: a small file beside the state that outlives the status section.
+"""How long the actions of each resource have taken on this node, kept in a small file in the state directory.
 
-The status keeps the last run of each action only, and the recording some days. Whether a time-out fits is seen over months: the longest run
-counts, and how often one was cut off. Every node keeps its own.
+The CIB status keeps only the last run of each action, and the recording only a few days. Judging a timeout takes months
+of data: the longest run, and how often the action timed out. Every node keeps its own file.
 """
 
 from __future__ import annotations
@@ -14,18 +14,17 @@ from quorate.model.decoding import decoded
 
 NAME = "agent-times"
 ENTRIES_MAX = 20_000
-FORGOTTEN_S = 90 * 24 * 3600  # then a longest run counts no more
+FORGOTTEN_S = 90 * 24 * 3600  # a longest run that is older than this is replaced by the next run
 
 
 class Took(msgspec.Struct, frozen=True, kw_only=True):
-    """How long one action of a resource has taken. `runs` that have ended well, the longest of them, and when that was (wall seconds).
-    `cut_off`: how many were ended by their time-out, `cut_off_ms` the longest of these time-outs."""
+    """Duration statistics for one action of a resource."""
 
-    runs: int = 0
-    longest_ms: int = 0
-    at: int = 0
-    cut_off: int = 0
-    cut_off_ms: int = 0
+    runs: int = 0  # the number of successful runs
+    longest_ms: int = 0  # the longest successful run
+    at: int = 0  # when that run was, in wall-clock seconds
+    cut_off: int = 0  # the number of runs that timed out
+    cut_off_ms: int = 0  # the longest timeout that was exceeded
 
 
 Durations = Mapping[str, Took]
@@ -35,19 +34,22 @@ _decoder = msgspec.json.Decoder(dict[str, Took])
 
 
 def key(resource: str, operation: str, interval_ms: int = 0) -> str:
-    """The name under which an action's durations are kept. All instances of a clone are one resource. Monitors differ in their interval,
-    which stands for how deep they look."""
+    """Return the key under which an action's durations are stored.
+
+    All instances of a clone share one key. Monitors are distinguished by their interval, which stands in for their
+    check depth.
+    """
     return f"{resource.partition(':')[0]} {operation} {interval_ms}"
 
 
 def render(found: Durations) -> bytes:
-    """The bytes of the file. If there are too many entries, the latest are kept."""
+    """Return the contents of the file. If there are too many entries, the most recent are kept."""
     kept = sorted(found.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
     return msgspec.json.encode(dict(sorted(kept))) + b"\n"
 
 
 def parse(data: bytes) -> dict[str, Took]:
-    """The durations in a file's bytes; none for what is no such file."""
+    """Return the durations in the contents of the file, or an empty dict if they are invalid."""
     try:
         return decoded(_decoder, data)
     except msgspec.MsgspecError:
@@ -65,7 +67,7 @@ def with_cut_off(before: Took, timeout_ms: int) -> Took:
 
 
 def merged(one: Durations, other: Durations) -> dict[str, Took]:
-    """The durations of two nodes together."""
+    """Return the combined durations of two nodes."""
     found = dict(one)
     for name, took in other.items():
         before = found.get(name, Took())

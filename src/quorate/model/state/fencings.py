@@ -1,7 +1,8 @@
-"""The record of when each node was last fenced, and whether it worked: a small file beside the state that outlives the cluster's memory.
+"""The record of when each node was last fenced and whether it worked, kept in a small file in the state directory.
 
-The history of fencing ends with the cluster's last node. That a device has worked half a year ago is worth knowing all the
-same: a device that nobody has ever tried is the usual surprise. Every node keeps what it hears.
+The fencing history is lost when the last node of the cluster stops. It is still useful to know that a device worked
+half a year ago, because an untested device is a common cause of surprises. Every node records the fencings that it
+learns of.
 """
 
 from __future__ import annotations
@@ -14,32 +15,32 @@ from quorate.model.decoding import decoded
 
 NAME = "fencing-tried"
 NODES_MAX = 256
-MANUAL = "manual"  # the device of a fencing that a person has confirmed
-LAPSE = "(lapse)"  # the device of a fencing that is nothing but time: the node is known to have stopped, not to be off
+MANUAL = "manual"  # the device name for a fencing that an operator confirmed
+# the device name for a self-fencing wait: the node is known to have stopped, but not to be off
+LAPSE = "(lapse)"
 
 
 class Tried(msgspec.Struct, frozen=True, kw_only=True):
-    """When the fencing of a node last worked and last failed, in wall seconds; 0: never. `device` and `took_s` of the last success;
-    `reason` of the last failure."""
+    """The last successful and the last failed fencing of a node. Times are wall-clock seconds, and 0 means never."""
 
     worked_at: int = 0
-    device: str = ""
-    took_s: int = 0
+    device: str = ""  # the device of the last success
+    took_s: int = 0  # the duration of the last success
     failed_at: int = 0
-    reason: str = ""
+    reason: str = ""  # the reason for the last failure
 
 
 _decoder = msgspec.json.Decoder(dict[str, Tried])
 
 
 def render(record: Mapping[str, Tried]) -> bytes:
-    """The bytes of the file. If there are too many nodes, those that were tried last are kept."""
+    """Return the contents of the file. If there are too many nodes, those with the most recent attempts are kept."""
     newest = sorted(record.items(), key=lambda item: max(item[1].worked_at, item[1].failed_at))[-NODES_MAX:]
     return msgspec.json.format(msgspec.json.encode(dict(sorted(newest)))) + b"\n"
 
 
 def parse(data: bytes) -> dict[str, Tried] | None:
-    """The record in a file's bytes; None for what is no such file."""
+    """Return the record in the contents of the file, or None if they are invalid."""
     try:
         return decoded(_decoder, data)
     except msgspec.MsgspecError:
@@ -47,7 +48,7 @@ def parse(data: bytes) -> dict[str, Tried] | None:
 
 
 def merged(record: Mapping[str, Tried], target: str, later: Tried) -> dict[str, Tried]:
-    """The record with what has happened since: the later success and the later failure count."""
+    """Return the record with `later` merged in for `target`. The more recent success and the more recent failure win."""
     before = record.get(target, Tried())
     works, fails = max(before, later, key=lambda t: t.worked_at), max(before, later, key=lambda t: t.failed_at)
     joined = Tried(
@@ -61,7 +62,10 @@ def merged(record: Mapping[str, Tried], target: str, later: Tried) -> dict[str, 
 
 
 def with_outcome(record: Mapping[str, Tried], target: str, outcome: Tried) -> dict[str, Tried]:
-    """Add a fencing that has just ended. It counts as the latest: times from before the clock was set back are moved in front of it."""
+    """Return the record with a fencing that has just finished.
+
+    It always counts as the latest. If the clock was set back, older timestamps are moved to just before it.
+    """
     before, now = record.get(target, Tried()), max(outcome.worked_at, outcome.failed_at)
     worked_at, failed_at = (at if at <= now else now - 1 for at in (before.worked_at, before.failed_at))
     return merged(

@@ -1,7 +1,11 @@
-"""The forms of the state's files: what stands in `cib-N.xml`, `journal-N` and `promise`, from bytes to values and back.
+"""Encodes and decodes the files that hold the replicated state: `cib-N.xml`, `journal-N` and `promise`.
 
-`host/manager/storage` writes them and decides what to do about damage; `quorate doctor` reads them while no manager runs. Nothing is
-opened here. What does not carry its own checksum is no such file.
+`cib-N.xml` is generation N, a snapshot of the CIB. `journal-N` has the log records since that snapshot. `promise` holds
+the epoch that the node has promised in the replication protocol, and is unrelated to self-fencing promises. A position
+in the log consists of a lineage (comparable to a Raft term) and an index.
+
+`host/manager/storage` writes the files and handles corruption. `quorate doctor` reads them when no manager is running.
+This module does no I/O. A file without a valid checksum is rejected.
 """
 
 from __future__ import annotations
@@ -17,14 +21,15 @@ from quorate.model.patterns import lazy_pattern
 RECORD_BYTES_MAX = 256 * 1024 * 1024
 NOWHERE = Position(0, 0)
 _DIGEST_BYTES = 16
-_RECORD = struct.Struct(">IQQ")  # bytes of data, lineage, index
+_RECORD = struct.Struct(">IQQ")  # data length, lineage, index
 _HEADER = struct.Struct(">8sQQQ")  # magic, generation, position that the journal follows
 _MAGIC = b"quorate1"
 HEADER_BYTES = _HEADER.size + _DIGEST_BYTES
 _RECORD_BYTES = _RECORD.size + _DIGEST_BYTES
 GENERATION_NAME = lazy_pattern(r"cib-(\d+)\.xml")
 JOURNAL_NAME = lazy_pattern(r"journal-(\d+)")
-# A number of 64 bits has at most 20 digits. `int` raises for thousands of them, before the checksum could show the damage.
+# A 64-bit number has at most 20 digits. Without that limit, `int` would raise on thousands of digits before the
+# checksum could reveal the corruption.
 _TRAILER = lazy_pattern(
     rb"<!-- quorate-state generation=(\d{1,20}) promised=(\d{1,20}) lineage=(\d{1,20}) index=(\d{1,20}) bytes=(\d{1,20})"
     rb" sha256=([0-9a-f]{64}) -->\n"
@@ -36,6 +41,8 @@ _PROMISE = lazy_pattern(
 
 
 class Generation(msgspec.Struct, frozen=True, kw_only=True):
+    """The contents of `cib-N.xml`: a snapshot of the CIB, with its log position and the promised epoch."""
+
     number: int
     promised: int
     position: Position
@@ -43,25 +50,28 @@ class Generation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Promise(msgspec.Struct, frozen=True, kw_only=True):
-    promised: int = 0
-    lineage: int = 0
-    generation: int = 0
-    journal_bytes: int = 0
-    dirty: bool = False
-    forked: str = ""
+    """The contents of the `promise` file."""
+
+    promised: int = 0  # the promised epoch
+    lineage: int = 0  # the lineage that the stored state belongs to
+    generation: int = 0  # the current generation when this was written
+    journal_bytes: int = 0  # the length of the journal when this was written
+    dirty: bool = False  # the stored state has changes that were never committed
+    forked: str = ""  # the name of the fork, if the stored state is one
 
 
 class JournalContents(msgspec.Struct, frozen=True, kw_only=True):
-    """The valid part of a journal file. `damaged`: there is more, and not because a write was cut short."""
+    """The valid part of a journal file."""
 
     base: Position
     records: tuple[tuple[Position, bytes], ...]
     valid_bytes: int
     file_bytes: int
-    damaged: bool
+    damaged: bool  # invalid data follows, and an interrupted write does not explain it
 
 
 def sealed(number: int, promised: int, position: Position, xml: bytes) -> bytes:
+    """Return the contents of `cib-N.xml`: the XML, followed by a comment with the metadata and a checksum."""
     body = xml if xml.endswith(b"\n") else xml + b"\n"
     fields = f"generation={number} promised={promised} lineage={position.lineage} index={position.index}"
     fields += f" bytes={len(xml)}"
@@ -70,6 +80,7 @@ def sealed(number: int, promised: int, position: Position, xml: bytes) -> bytes:
 
 
 def unsealed(number: int, data: bytes) -> Generation | None:
+    """Decode the contents of the file of generation `number`. Return None if they are corrupt."""
     start = data.rfind(b"<!-- quorate-state ")
     match = _TRAILER.fullmatch(data, start) if start >= 0 else None
     if match is None:
@@ -124,7 +135,7 @@ def framed(generation: int, position: Position, data: bytes) -> bytes:
 def parse_journal(generation: int, data: bytes) -> JournalContents:
     size = len(data)
     if size < HEADER_BYTES or data[_HEADER.size : HEADER_BYTES] != _digest(generation, data[: _HEADER.size]):
-        # the header comes with the file, in one rename: anything else is damage
+        # The header is written with the file in one atomic rename, so a bad header means corruption.
         return JournalContents(base=NOWHERE, records=(), valid_bytes=0, file_bytes=size, damaged=True)
     _, _, lineage, index = _HEADER.unpack_from(data)
     records: list[tuple[Position, bytes]] = []
@@ -137,7 +148,7 @@ def parse_journal(generation: int, data: bytes) -> JournalContents:
         length, record_lineage, record_index = _RECORD.unpack(head)
         record = data[end : end + length]
         if length > RECORD_BYTES_MAX or _digest(generation, head, record) != data[offset + _RECORD.size : end]:
-            # a write that was cut short reaches the end of the file; a file system may have left zeros there
+            # An interrupted write extends to the end of the file, where the file system may have left zeros.
             damaged = end + length < size and any(data[offset:])
             break
         records.append((Position(record_lineage, record_index), record))

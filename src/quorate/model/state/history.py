@@ -1,8 +1,11 @@
-"""The history of the configuration as it is stored: records, their frames, the notes beside forks, and lineages.
+"""The storage format of the configuration history: records, their frames, notes about forks, and lineage tracking.
 
-`host/manager/writer` writes it, `tools/history` reads it; nothing is opened here. A file is a row of frames, each with its own
-checksum behind a mark by which the next one is found when one is damaged. The first record of a file is a whole
-configuration.
+A *lineage* is a stretch of the replicated log, comparable to a Raft term. A *fork* is a node's saved copy of its
+configuration, made when that had diverged and was replaced by the cluster's.
+
+`host/manager/writer` writes the history and `tools/history` reads it. This module does no I/O. A file is a sequence of
+frames. Each has its own checksum, and starts with a marker by which the next frame is found after corruption. The first
+record of a file is a complete configuration.
 """
 
 from __future__ import annotations
@@ -21,28 +24,28 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 
-# Which changes a configuration has behind it, in a few numbers: how far it came in each lineage.
-# A position alone does not tell whether the newer of two configurations holds what the older one has: two nodes that were alone one after
-# the other count from the same epoch. So each lineage is marked by its first change. Bounded: the last `LINEAGES_MAX` in which something
-# changed; of what is older nothing is said.
+# A compact summary of the changes that a configuration contains: how far it got in each lineage. A position alone does
+# not show whether the newer of two configurations contains the older one, because two nodes that ran alone one after
+# the other count from the same epoch. Each lineage is therefore also identified by a digest of its first change. Bound:
+# only the last `LINEAGES_MAX` lineages with changes are kept, and nothing is known about older ones.
 
 LINEAGES_MAX = 64
 _COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d+:[0-9a-f]{16}:\d+)+) -->\s*")
 
 
 class Reach(msgspec.Struct, frozen=True, array_like=True):
-    """How far a configuration came in one lineage. In `lineage`, whose first change bears the mark `first`, it came as far as `index`."""
+    """How far a configuration got in one lineage."""
 
     lineage: int
-    first: str
-    index: int
+    first: str  # a digest that identifies the first change of the lineage
+    index: int  # the last index reached
 
 
 Reaches = tuple[Reach, ...]
 
 
 def noted(known: Reaches, position: Position, request: str) -> Reaches:
-    """The reaches after the change `request`, which led to `position`."""
+    """Return the reaches after the change with the id `request`, which led to `position`."""
     if known and known[-1].lineage == position.lineage:
         return (*known[:-1], Reach(position.lineage, known[-1].first, position.index))
     mark = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
@@ -50,7 +53,7 @@ def noted(known: Reaches, position: Position, request: str) -> Reaches:
 
 
 def includes(whole: Reaches, part: Reaches) -> bool | None:
-    """Whether all changes of `part` are in `whole`; None: that is not known."""
+    """Return whether `whole` contains all changes of `part`, or None if that is unknown."""
     if not whole or not part:
         return None
     last = part[-1]
@@ -61,7 +64,7 @@ def includes(whole: Reaches, part: Reaches) -> bool | None:
 
 
 def parted_at(one: Reaches, other: Reaches) -> Position | None:
-    """The last position that both have behind them."""
+    """Return the last position that both histories contain, or None."""
     for reach in reversed(one):
         found = _same(other, reach)
         if found is not None:
@@ -70,7 +73,7 @@ def parted_at(one: Reaches, other: Reaches) -> Position | None:
 
 
 def changes_since(reaches: Reaches, base: Position) -> int:
-    """How many there are after `base`, which it has behind it."""
+    """Return the number of changes after `base`, which must be part of this history."""
     return sum(
         each.index - (base.index if each.lineage == base.lineage else 0)
         for each in reaches
@@ -88,7 +91,7 @@ def comment(reaches: Reaches) -> bytes:
 
 
 def in_comment(document: bytes) -> Reaches:
-    """The reaches in the comment of a stored configuration; nothing where an earlier version has written it."""
+    """Return the reaches from the comment in a stored configuration, or () if an earlier release wrote it."""
     start = document.rfind(b"<!-- quorate-lineages")
     match = _COMMENT.fullmatch(document, start) if start >= 0 else None
     if match is None:
@@ -98,38 +101,41 @@ def in_comment(document: bytes) -> Reaches:
 
 
 DIRECTORY = "history"  # in the state directory
-FORKS = "forks"  # beside the state's generations
+FORKS = "forks"  # the directory next to the state's generation files
 FILE_NAME = lazy_pattern(r"changes-(\d{8})")
 FORK_NAME = lazy_pattern(r"(?:fork|odd)-[A-Za-z0-9._-]{1,100}")
 NOTE_SUFFIX = ".lost"
-LOST = "#configuration-lost"  # transient attribute of a node: forks of its own that nobody has looked at, by name
+# a transient node attribute: the names of the node's forks that nobody has reviewed
+LOST = "#configuration-lost"
 LOST_TOLD_MAX = 5
 RECORD_BYTES_MAX = 256 * 1024 * 1024
 _MARK = b"\xffQH1"
-_HEAD = struct.Struct(">4sI8s")  # mark, bytes that follow, their digest
+_HEAD = struct.Struct(">4sI8s")  # marker, payload length, payload digest
 
 
 class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
-    """The configuration as it was stored at `at`, without status. `change`: the `entries.Change` that led to it, without its XML;
-    b"": it came from another node, or was found at a start. `fork`: as what this node's own was kept when it gave way to this one."""
+    """A record with the complete configuration, without status, as it was stored at the time `at`."""
 
     position: Position
     at: int  # wall seconds
     document: bytes
     lineages: Reaches = ()
+    # The `entries.Change` that led to it, without its XML. It is b"" if the configuration came from another node or was
+    # found at start-up.
     change: bytes = b""
+    # the name of the fork as which this node's own configuration was saved when this one replaced it
     fork: str = ""
 
 
 class HistoryStep(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
-    """One change of what stands before it: an encoded `entries.Change`."""
+    """A record with one change to the preceding configuration, as an encoded `entries.Change`."""
 
     position: Position
     change: bytes
 
 
 class Unreadable(msgspec.Struct, frozen=True):
-    """What stands in place of a record that cannot be read. `why`: the end of a sentence."""
+    """A placeholder for a record that cannot be read. `why` is the reason, worded as the end of a sentence."""
 
     why: Sentence
 
@@ -146,12 +152,12 @@ def frame(record: Record) -> bytes:
 
 
 def records(data: bytes) -> Iterator[Record | Unreadable]:
-    """The records of one file, in order. What a power cut left unfinished at the end is no record."""
+    """Yield the records of one file in order. An incomplete frame that a power failure left at the end is ignored."""
     return (record for record, _ in placed(data))
 
 
 def placed(data: bytes) -> Iterator[tuple[Record | Unreadable, int]]:
-    """The same, each with the place behind it."""
+    """Yield the records like `records`, each with the offset that follows it."""
     at = 0
     while 0 <= at < len(data):
         payload = _payload(data, at)
@@ -174,7 +180,7 @@ def _payload(data: bytes, at: int) -> bytes | None:
 
 
 def _next_frame(data: bytes, start: int) -> int:
-    """Where the next whole frame begins; -1 if there is none."""
+    """Return the offset of the next intact frame, or -1 if there is none."""
     at = data.find(_MARK, start)
     while at >= 0 and _payload(data, at) is None:
         at = data.find(_MARK, at + 1)
@@ -188,7 +194,7 @@ def _record(payload: bytes) -> Record | Unreadable:
         return decoded(_decoder, text)
     except zlib.error:
         return Unreadable(say("history.damaged"))
-    except msgspec.MsgspecError:  # the checksum holds, so it was written like this
+    except msgspec.MsgspecError:  # the checksum is valid, so it was written this way
         return Unreadable(say("history.later-release"))
 
 
@@ -197,34 +203,32 @@ def _digest(data: bytes) -> bytes:
 
 
 class LossNote(msgspec.Struct, frozen=True, kw_only=True):
-    """The note about a fork with changes that the cluster does not have. `base`: the last position that both had. `seen_by`: who has
-    looked."""
+    """A note about a fork that has changes that the cluster lacks."""
 
-    at: int  # wall seconds at which it gave way
-    base: Position | None = None
-    seen_by: str = ""
+    at: int  # when the node's configuration was replaced, in wall-clock seconds
+    base: Position | None = None  # the last position that both had
+    seen_by: str = ""  # the user who reviewed the fork
 
 
 class TakeFork(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
-    """Asked of a node's courier: a fork by its name, which `by` looks at. Answer: `Fork`, or None."""
+    """A peer RPC request for the fork `name`, which the user `by` is reviewing. The reply is `Fork` or None."""
 
     name: str
     by: str
 
 
 class Fork(msgspec.Struct, frozen=True, kw_only=True):
-    """The configuration of a side that gave way. `document`: what the node had. `base`: the configuration from which both sides went on, if
-    it is known."""
+    """The configuration of a partition whose changes were discarded."""
 
-    document: bytes
-    base: bytes = b""
+    document: bytes  # the configuration that the node had
+    base: bytes = b""  # the common ancestor of both partitions, if it is known
 
 
 _forks: msgspec.msgpack.Decoder[Fork | None] = msgspec.msgpack.Decoder(Fork | None)
 
 
 def decode_fork(data: bytes) -> Fork | None:
-    """Decode a node's answer to `TakeFork`. Raises msgspec.MsgspecError."""
+    """Decode a node's reply to `TakeFork`. Raises msgspec.MsgspecError."""
     return decoded(_forks, data)
 
 
@@ -233,7 +237,7 @@ def note_text(note: LossNote) -> bytes:
 
 
 def parse_note(data: bytes) -> LossNote:
-    """Read a note. What cannot be read counts as not looked at."""
+    """Parse a note. An unreadable note counts as not reviewed."""
     try:
         return decode_json(data, LossNote)
     except msgspec.MsgspecError:

@@ -1,6 +1,7 @@
-"""The processes that stops have left running on a node, as the private attribute in which the node reports them to all others.
+"""The private node attribute in which a node reports the processes that stop actions have left running.
 
-Earlier releases replicate the attribute like any other and do not read it. A remote node may be untrusted, so the reader bounds everything.
+Earlier releases replicate the attribute like any other and do not read it. A remote node may be untrusted, so the
+reader bounds everything.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#left-running"
-CODE = "services.left-running"  # of the sentence in a status
+CODE = "services.left-running"  # the code of the status message
 RESOURCES_MAX = 20
-PROCESSES_MAX = 5  # of each resource
+PROCESSES_MAX = 5  # per resource
 _NAME_CHARACTERS_MAX = 48
 _RESOURCE_CHARACTERS_MAX = 255
 
@@ -27,13 +28,13 @@ def format_attribute(processes: Mapping[str, Sequence[str]]) -> str | None:
 
 
 def sentences(node: str, value: str | None) -> list[Sentence]:
-    """Return a sentence for each resource in a node's attribute. A value that this release cannot read gives none."""
+    """Return a message for each resource in a node's attribute, or none if this release cannot read the value."""
     processes = _bounded(decode_attribute(value, dict[str, list[str]]) or {})
     return [say(CODE, resource=resource, node=node, processes=tuple(names)) for resource, names in processes.items()]
 
 
 def among(banners: Iterable[Sentence]) -> list[Sentence]:
-    """Return those of a status's sentences that report processes left running."""
+    """Return the status messages that report processes left running."""
     return [sentence for sentence in banners if sentence.code == CODE]
 
 

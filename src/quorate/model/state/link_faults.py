@@ -1,4 +1,4 @@
-"""Faults of heartbeat links that one node has noticed, in the private node attribute by which all nodes know them."""
+"""The private node attribute in which a node publishes the heartbeat link faults that it has detected."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ ATTRIBUTE = "#link-faults"
 SMALL_MTU = "small-mtu"  # the node has measured a limit on the path to the peer
 LARGE_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
 NOT_OPEN = "not-open"  # the node cannot open its end of the link
-CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)  # as the engine's diagnoses have them
+CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)  # the same codes as in the engine's diagnoses
 PATHS_SHOWN_MAX = 6
-FAULTS_MAX = 1_000  # of one node: more than it has paths to its peers
+FAULTS_MAX = 1_000  # per node; more than it has paths to its peers
 _PACKET_BYTES_MAX = 1 << 20
 
 
 class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """One fault, as the node that has noticed it publishes it."""
+    """One fault, as published by the node that detected it."""
 
     code: str
     link: str
@@ -41,17 +41,19 @@ def encode(faults: Iterable[KnownLinkFault]) -> str | None:
 
 
 def decode(value: str | None) -> tuple[KnownLinkFault, ...]:
-    """Return the faults in a value of the attribute. A value that somebody has set by hand has none."""
+    """Return the faults in a value of the attribute. A malformed value, such as one set by hand, gives none."""
     faults = decode_attribute(value, tuple[KnownLinkFault, ...]) or ()
     return tuple(fault for fault in faults[:FAULTS_MAX] if 0 <= fault.limit_bytes <= _PACKET_BYTES_MAX)
 
 
 def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: str = "") -> Iterator[Sentence]:
-    """Describe the paths that lose large packets, link by link. `faults` are by the node that has noticed them. With `of_node`, only the
-    paths from and to that node are described."""
-    limits: dict[
-        str, dict[tuple[str, str], int]
-    ] = {}  # by link, then by sender and receiver; 0: the sender does not adapt
+    """Describe the paths that lose large packets, link by link.
+
+    `faults` is keyed by the node that detected them. If `of_node` is given, only the paths from and to that node are
+    described.
+    """
+    # By link, then by sender and receiver. 0 means that the sender does not adapt its packet size.
+    limits: dict[str, dict[tuple[str, str], int]] = {}
     for node, noticed in faults.items():
         for fault in noticed:
             if of_node not in ("", node, fault.peer):
@@ -68,7 +70,7 @@ def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: s
 
 
 def format_faults(faults: Mapping[str, tuple[KnownLinkFault, ...]]) -> Iterator[Sentence]:
-    """Describe all faults for the status. `faults` are by the node that has noticed them."""
+    """Describe all faults for the status. `faults` is keyed by the node that detected them."""
     for node, noticed in sorted(faults.items()):
         for fault in noticed:
             if fault.code == NOT_OPEN:

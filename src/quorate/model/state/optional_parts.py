@@ -1,4 +1,4 @@
-"""The parts of a node that its services can do without, and the private node attribute by which all nodes know of disabled ones."""
+"""The parts of a node that its services can run without, and the private node attribute that lists the disabled ones."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""The files of a recording: frames, each with a checksum, of one compressed stream.
+"""The file format of a recording, which holds the inputs of a node's manager so that they can be replayed.
 
-The first frame of a file is its `Opening`, each other one holds what the manager heard in about a second. `host/manager/recorder` writes
-them, `analysis/replay` and the report read them; nothing is opened here. What is in the frames, `core/recording` knows.
+A file is one compressed stream, divided into frames with checksums. The first frame is the `Opening`. Each later frame
+holds about a second of inputs. `host/manager/recorder` writes the files, and `analysis/replay` and the report read
+them. This module does no I/O, and `core/recording` defines the contents of the frames.
 """
 
 from __future__ import annotations
@@ -21,27 +22,26 @@ DIRECTORY = "recording"  # in the state directory
 FILE_NAME = lazy_pattern(r"(\d{8})\.rec")
 FORMAT = 2
 READABLE_FORMATS = (1, FORMAT)  # They differ only in how a checkpoint names classes and fields.
-FRAME_BYTES_MAX = 256 * 1024 * 1024  # unpacked
+FRAME_BYTES_MAX = 256 * 1024 * 1024  # after decompression
 _TITLE = b"quorate recording "
-_HEAD = struct.Struct(">II")  # bytes that follow, their checksum
+_HEAD = struct.Struct(">II")  # payload length, payload checksum
 _LEVEL = 3
 
 
 class Opening(msgspec.Struct, frozen=True, kw_only=True):
-    """How a file begins. `release` of quorate; `at` BOOTTIME ns and `wall_ns` since 1970 of the same moment; `checkpoint`: the manager
-    as it was then (`core/recording/checkpoint`)."""
+    """The first frame of a file."""
 
-    release: str
+    release: str  # the quorate release
     cluster: str
     node: str
     boot_id: str
-    at: int
-    wall_ns: int
-    checkpoint: bytes
+    at: int  # BOOTTIME ns
+    wall_ns: int  # the same moment in ns since 1970
+    checkpoint: bytes  # the manager's state at that moment (`core/recording/checkpoint`)
 
 
 class RecordingError(SaidError):
-    """A recording that cannot be read from here on. The text is the end of a sentence."""
+    """The rest of a recording cannot be read. The message is worded as the end of a sentence."""
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -49,7 +49,7 @@ _decoder = msgspec.msgpack.Decoder(Opening)
 
 
 class Frames:
-    """Makes the frames of one file, in the order in which they are written. `begin` comes first."""
+    """Encodes the frames of one file, in the order in which they are written. Call `begin` first."""
 
     def __init__(self) -> None:
         self._packer = zlib.compressobj(_LEVEL)
@@ -63,7 +63,10 @@ class Frames:
 
 
 def opened(data: bytes) -> tuple[Opening, Iterator[bytes]]:
-    """What a file begins with, and its other frames. Raises RecordingError, the iterator too: all before that is sound."""
+    """Return the opening of a file and an iterator over its other frames.
+
+    Raises RecordingError. The iterator can raise it too, and the frames before that point are valid.
+    """
     title, _, rest = data[:64].partition(b"\n")
     if not title.startswith(_TITLE):
         raise RecordingError(say("recordings.no-recording"))

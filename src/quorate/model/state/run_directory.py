@@ -1,4 +1,4 @@
-"""When a run directory counts as full, and the node attribute by which a node reports that."""
+"""The thresholds at which the run directory counts as full, and the node attribute in which a node reports that."""
 
 from __future__ import annotations
 
@@ -8,6 +8,9 @@ LOW_INODES = 100
 
 
 def is_nearly_full(free_bytes: int, total_bytes: int, free_inodes: int, total_inodes: int) -> bool:
-    """Return whether a file system is about to run out. A small one, as in a container, does so only in its last tenth. A total of 0 means
-    that there is no limit."""
+    """Return whether a file system is about to run out of space or inodes.
+
+    A small one, as in a container, counts as nearly full only in its last tenth. A total of 0 means that there is no
+    limit.
+    """
     return free_bytes < min(LOW_BYTES, total_bytes // 10) or free_inodes < min(LOW_INODES, total_inodes // 10)

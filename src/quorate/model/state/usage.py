@@ -1,7 +1,8 @@
-"""How much memory and processor time each service of a node needs, and how much memory the node has.
+"""The memory and CPU time that each service on a node uses, and the node's capacity.
 
-Each manager measures its own node (`host/services/usage`) and tells all by a private attribute, so a lost node's services can be judged by
-what they needed when it was last seen well. A member of an earlier release tells nothing.
+Each manager measures its own node (`host/services/usage`) and publishes the result in a private node attribute. The
+needs of a lost node's services can then be estimated from its last report. Members that run an earlier release report
+nothing.
 """
 
 from __future__ import annotations
@@ -11,39 +12,39 @@ from collections.abc import Iterable
 import msgspec
 
 ATTRIBUTE = "#usage"
-SERVICES_MAX = 300  # that are told of, the largest first: an attribute is no place for more
+SERVICES_MAX = 300  # only the largest are reported, to keep the attribute small
 
 
 class ServiceUsage(msgspec.Struct, frozen=True, kw_only=True):
-    """What one service needs. `memory_mib` at present, `peak_mib` the most within the last day. `cpu_percent`: of one processor, in the
-    last minute."""
+    """The resource usage of one service."""
 
     name: str
-    memory_mib: int
-    peak_mib: int
-    cpu_percent: int = 0
+    memory_mib: int  # the current value
+    peak_mib: int  # the maximum within the last day
+    cpu_percent: int = 0  # percent of one CPU, over the last minute
 
 
 class NodeUsage(msgspec.Struct, frozen=True, kw_only=True):
-    """The memory and processors of a node, and what its services need. `others_mib`: what all else on the node needs. What the kernel could
-    free at once is not counted anywhere."""
+    """The memory and CPUs of a node, and the usage of its services. Memory that the kernel could free at once is not
+    counted.
+    """
 
     node: str
     total_mib: int
-    others_mib: int
+    others_mib: int  # the memory used by everything except the services
     cpus: int = 1
     services: tuple[ServiceUsage, ...] = ()
 
 
 def written(usage: NodeUsage) -> str:
-    """The usage as an attribute's value."""
+    """Return the usage as the value of the attribute."""
     largest = sorted(usage.services, key=lambda each: (-each.peak_mib, -each.cpu_percent, each.name))[:SERVICES_MAX]
     told = (f"{each.name}={each.memory_mib}/{each.peak_mib}/{each.cpu_percent}" for each in largest)
     return " ".join((f"{usage.total_mib}/{usage.others_mib}/{usage.cpus}", *told))
 
 
 def read(node: str, text: str) -> NodeUsage | None:
-    """The usage in an attribute's value; None if it says nothing that this release understands."""
+    """Return the usage in a value of the attribute, or None if this release cannot parse it."""
     first, *rest = text.split() or [""]
     if (whole := _numbers(first)) is None:
         return None
@@ -58,7 +59,7 @@ def _services(words: Iterable[str]) -> Iterable[ServiceUsage]:
 
 
 def _numbers(text: str) -> tuple[int, int, int] | None:
-    """The three numbers of `1/2/3`, or None. What a newer release may add behind them is passed over."""
+    """Return the three numbers of `1/2/3`, or None. Further fields, which a newer release may add, are ignored."""
     parts = text.split("/")
     if len(parts) < 3 or not all(part.isascii() and part.isdecimal() and len(part) < 16 for part in parts[:3]):
         return None

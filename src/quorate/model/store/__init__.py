@@ -1,1 +1,3 @@
-"""The store of two nodes: its values, its log, and what its two processes and their clients tell each other."""
+"""The data types of the two-node key-value store: its values, its log, and the messages between its two processes and
+their clients.
+"""

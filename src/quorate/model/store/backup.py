@@ -1,6 +1,7 @@
-"""The file of `quorate store backup`: the store's values as JSON that a person can read and change.
+"""The file format of `quorate store backup`: the key-value store's contents as JSON that a person can read and edit.
 
-Keys with a lease are not in it: they belong to programs that run. Keys and values that are no text stand in `binary`, in base64.
+Keys with a lease are omitted, because they belong to running programs. Keys and values that are not text are stored
+under `binary`, in base64.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ FILE_BYTES_MAX = 16 * BYTES_MAX
 
 
 class BackupError(ValueError):
-    """A file that is no backup. `said`: what is wrong with it."""
+    """The file is not a valid backup. `said` is the localized reason."""
 
     def __init__(self, said: Said) -> None:
         super().__init__(str(said))
@@ -39,12 +40,12 @@ class _File(msgspec.Struct, kw_only=True):
 
 
 def values_of(rows: Mapping[bytes, KeyValue]) -> dict[bytes, bytes]:
-    """What outlives the programs that wrote it."""
+    """Return the values of the keys without a lease, which outlive the programs that wrote them."""
     return {key: row.value for key, row in sorted(rows.items()) if not row.lease}
 
 
 def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: int) -> bytes:
-    """The bytes of a backup of these values. `taken`: the time, for people."""
+    """Return the contents of a backup file with these values. `taken` is the time of the backup, for human readers."""
     file = _File(format=FORMAT, node=node, taken=taken, revision=revision, values={}, binary={})
     for key, value in values.items():
         try:
@@ -55,7 +56,7 @@ def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: in
 
 
 def decode(data: bytes) -> dict[bytes, bytes]:
-    """The values in a backup. Raises BackupError."""
+    """Return the values in a backup. Raises BackupError."""
     try:
         file = decode_json(data, _File)
         binary = {

@@ -1,6 +1,10 @@
-"""What the store's processes on the two nodes tell each other, in the engine's one order.
+"""The messages between the key-value store's processes on its two nodes. The engine delivers them in total order.
 
-Each message names the view in which it was sent. The engine may deliver one in the next view, where it counts for nothing.
+Each message names the view (the membership) in which it was sent. If the engine delivers it in the next view, it is
+ignored.
+
+When the nodes meet, the *source* sends its state to the *joiner*. The fields named `crew` hold the in-sync replica set:
+the disks that must have every acknowledged change.
 """
 
 from __future__ import annotations
@@ -18,8 +22,7 @@ PIECE_BYTES = 48 * 1024
 
 
 class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
-    """What this node's disk has, at the beginning of a view of both. `held_for_off`: a boot of the other node. `is_aside`: its files cannot
-    be used. `rules`: the newest entries that it knows. `fresh`: a random number, for a store that begins."""
+    """Describes the state on this node's disk. It is sent at the start of a view that contains both nodes."""
 
     view: View
     node: str
@@ -29,15 +32,15 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     crew: Crew
     length: int
     digest: int
-    is_unbroken: bool
-    held_for_off: str = ""
-    is_aside: bool = False
-    rules: int = 1
-    fresh: int = 0
+    is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
+    held_for_off: str = ""  # a boot of the other node that this node considers to be powered off
+    is_aside: bool = False  # the node's files are unusable
+    rules: int = 1  # the newest entry format that the node supports
+    fresh: int = 0  # a random number, used if a new store is created
 
 
 class ImagePiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
-    """A piece of the source's image, for the node that joins it."""
+    """A chunk of the source's snapshot, sent to the joiner."""
 
     view: View
     data: bytes
@@ -45,21 +48,21 @@ class ImagePiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
 
 
 class Have(msgspec.Struct, frozen=True, kw_only=True, tag="have"):
-    """The joiner has the whole state on disk, and this crew."""
+    """The joiner reports that it has the whole state and this replica set on disk."""
 
     view: View
     crew: Crew
 
 
 class Take(msgspec.Struct, frozen=True, kw_only=True, tag="take"):
-    """The source has this crew on disk; the joiner takes it, too."""
+    """The source reports that it has this replica set on disk. The joiner must adopt it too."""
 
     view: View
     crew: Crew
 
 
 class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
-    """An entry for the log. `number` is the sender's own."""
+    """A proposed log entry. `number` is assigned by the sender."""
 
     view: View
     number: int
@@ -67,14 +70,14 @@ class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
 
 
 class HaveUpTo(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
-    """The sender says that it has so many entries on disk."""
+    """The sender acknowledges that it has `length` entries on disk."""
 
     view: View
     length: int
 
 
 class Aside(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
-    """The sender says that it is broken from now on: the other may go on alone, until the two meet again."""
+    """The sender withdraws and no longer counts as in sync. The other node may continue alone until the two meet again."""
 
     view: View
 
@@ -88,7 +91,7 @@ class ReleaseClaim(msgspec.Struct, frozen=True, kw_only=True, tag="release"):
 
 
 class ClaimReleased(msgspec.Struct, frozen=True, kw_only=True, tag="released"):
-    """The answer to `ReleaseClaim`: this holder does not have the claim any more. `node` has it now; "": none."""
+    """The reply to `ReleaseClaim`: this holder no longer has the claim. `node` has it now, or is "" if no node does."""
 
     view: View
     name: str
@@ -107,5 +110,5 @@ def encode(message: Message) -> bytes:
 
 
 def decode(data: bytes) -> Message:
-    """Decode a message of the other node. Raises msgspec.MsgspecError."""
+    """Decode a message from the other node. Raises msgspec.MsgspecError."""
     return decoded(_decoder, data)

@@ -1,8 +1,9 @@
-"""The entries of the store's log, the requests from which they are made, and the image that a node's disk has of both log and values.
+"""The log entries of the two-node key-value store, the requests that they are made from, and the on-disk snapshot
+(`Image`).
 
-The words are etcd's: a key has the revision of its creation and of its last change, and a transaction does `then` if all of `compare`
-holds, else `otherwise`. Both nodes apply the same entries in the same order, so this format is also the format on disk: a change of it
-needs a new number in `RULES`.
+The terms are etcd's. A key has the revisions of its creation and of its last change. A transaction runs `then` if all
+of `compare` is true, and `otherwise` if not. Both nodes apply the same entries in the same order. This format is also
+the on-disk format, so any change needs a new number in `RULES`.
 """
 
 from __future__ import annotations
@@ -15,16 +16,18 @@ import msgspec
 
 from quorate.model.decoding import decoded
 
-RULES = 1  # the newest kind of entries that this release knows
-REQUEST_BYTES_MAX = 60 * 1024  # so that it is one message of the engine
+RULES = 1  # the newest entry format that this release supports
+REQUEST_BYTES_MAX = 60 * 1024  # so that a request fits into one engine message
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
 BYTES_MAX = 4 * 1024 * 1024
-OPERATIONS_MAX = 1024  # of a transaction and all that are nested in it
+OPERATIONS_MAX = 1024  # per transaction, including nested ones
 NESTING_MAX = 8
 
 
 class Lease(msgspec.Struct, frozen=True, array_like=True):
-    """A lease on keys. It belongs to one boot of one node, which renews it alone. `ttl_ms` 0: no clock ends it."""
+    """A lease on keys. It belongs to one boot of one node, and only that node renews it. If `ttl_ms` is 0, it does not
+    expire with time.
+    """
 
     number: int
     ttl_ms: int
@@ -33,19 +36,18 @@ class Lease(msgspec.Struct, frozen=True, array_like=True):
 
 
 class KeyValue(msgspec.Struct, frozen=True, array_like=True):
-    """What a key has. `created` and `changed` are revisions; `version` counts the changes since the creation. `is_won`: it has a lease, and
-    was created by a transaction that asked for its absence."""
+    """The value and metadata of a key."""
 
     value: bytes
-    created: int
-    changed: int
-    version: int
+    created: int  # the revision of its creation
+    changed: int  # the revision of its last change
+    version: int  # counts the changes since its creation
     lease: int = 0
-    is_won: bool = False
+    is_won: bool = False  # it has a lease, and was created by a transaction that required it to be absent
 
 
 class Event(msgspec.Struct, frozen=True, array_like=True):
-    """A key has changed. `row` None: it is gone."""
+    """A change of a key. `row` is None if the key was deleted."""
 
     revision: int
     key: bytes
@@ -53,7 +55,9 @@ class Event(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Compare(msgspec.Struct, frozen=True, array_like=True):
-    """Whether a key has this value, or this revision of its creation or last change (0: there is no such key)."""
+    """A transaction's test that a key has this value, creation revision or last-change revision. A missing key has
+    revision 0.
+    """
 
     key: bytes
     what: Literal["value", "created", "changed"]
@@ -67,10 +71,10 @@ class Put(msgspec.Struct, frozen=True, array_like=True, tag="put"):
 
 
 class Delete(msgspec.Struct, frozen=True, array_like=True, tag="delete"):
-    """Delete a key or a range of keys. `end`: the first key behind the range; empty: this key alone; a zero byte: all from `key` on."""
+    """A request to delete a key or a range of keys."""
 
     key: bytes
-    end: bytes = b""
+    end: bytes = b""  # the exclusive end of the range; empty: only `key`; a zero byte: all keys from `key` on
 
 
 class Transaction(msgspec.Struct, frozen=True, array_like=True, tag="txn"):
@@ -93,14 +97,20 @@ def is_too_complex(transaction: Transaction) -> bool:
 
 
 class Transacted(msgspec.Struct, frozen=True, array_like=True, tag="change"):
-    """An entry that runs a transaction. `leases`: those that it uses. The other node knows a lease only from here."""
+    """An entry that runs a transaction. `leases` are the leases that it uses. The other node learns of a lease only
+    this way.
+    """
 
     do: Transaction
     leases: tuple[Lease, ...] = ()
 
 
 class LeasesEnded(msgspec.Struct, frozen=True, array_like=True, tag="ended"):
-    """An entry by which these leases end, and their keys go. `node`, `boot`: all of this boot, which is off."""
+    """An entry that ends leases and deletes their keys.
+
+    It ends the leases in `numbers`. If `node` and `boot` are set, that boot is known to be powered off, and all its
+    leases end.
+    """
 
     numbers: tuple[int, ...] = ()
     node: str = ""
@@ -108,12 +118,14 @@ class LeasesEnded(msgspec.Struct, frozen=True, array_like=True, tag="ended"):
 
 
 class Refill(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
-    """A part of the values of a backup. With the last part they all take the place of the keys without a lease, in one revision. `restore`:
-    a random number; parts of another one are dropped. `place`: from 0; none may be missing."""
+    """An entry with one part of a backup that is being restored.
 
-    restore: int
+    With the last part, the values of all parts replace the keys without a lease, in a single revision.
+    """
+
+    restore: int  # a random id; the parts of any other restore are dropped
     rows: tuple[tuple[bytes, bytes], ...]
-    place: int
+    place: int  # the index of the part, from 0; none may be missing
     is_last: bool
 
 
@@ -133,63 +145,62 @@ def decode(data: bytes) -> Entry:
 
 
 def is_within(key: bytes, start: bytes, end: bytes) -> bool:
-    """Whether a key is in the range of a question or a `Delete`."""
+    """Return whether a key is in the range of a query or a `Delete`."""
     return key == start if not end else key >= start and (end == b"\0" or key < end)
 
 
-# What a node's disk has of the store: the values, the log behind them, and the crew.
-# The *crew* are the disks that must have every acknowledged change. A disk has an identity of its own: a renamed node keeps it, and a
-# replaced disk is another one.
+# The store's on-disk state: the values, the log that follows them, and the in-sync replica set. The replica set (stored
+# as `crew`) consists of the disks that must have every acknowledged change. A disk has its own identity: it stays the
+# same when the node is renamed, and changes when the disk is replaced.
 
 
 class Crew(msgspec.Struct, frozen=True, array_like=True):
-    """The disks that hold the store's values. `generation` grows with each new crew. `disks`: sorted; none on a disk that has never had the
-    store's values."""
+    """The in-sync replica set: the disks that hold the store's values."""
 
-    generation: int = 0
-    disks: tuple[str, ...] = ()
+    generation: int = 0  # increases with each new replica set
+    disks: tuple[str, ...] = ()  # sorted; empty on a disk that has never had the store's values
 
 
 class Image(msgspec.Struct, frozen=True, kw_only=True):
-    """The whole store as one disk has it. `cluster`: a random number that both disks have. `count` entries are in `rows` and `leases`;
-    `tail` are those behind them, which may not count yet. `digest`: over all entries up to the end of `tail`. `accepted`: the generation in
-    which a person accepted a loss last. `restore`, `parts`, `coming`: the number of a restore that is under way, how many parts have come,
-    and their values."""
+    """A snapshot of the whole store, as one disk has it."""
 
-    cluster: int = 0
+    cluster: int = 0  # a random id that both disks share
     crew: Crew = Crew()
-    count: int = 0
-    digest: int = 0
+    count: int = 0  # the number of entries applied to `rows` and `leases`
+    digest: int = 0  # covers all entries up to the end of `tail`
     revision: int = 1
     rows: dict[bytes, KeyValue] = {}
     leases: dict[int, Lease] = {}
-    tail: tuple[bytes, ...] = ()
-    accepted: int = 0
-    restore: int = 0
-    parts: int = 0
-    coming: dict[bytes, bytes] = {}
+    tail: tuple[bytes, ...] = ()  # the later entries, which may not be committed yet
+    accepted: int = 0  # the generation in which an operator last accepted a loss of data
+    restore: int = 0  # the id of the restore in progress
+    parts: int = 0  # how many of its parts have arrived
+    coming: dict[bytes, bytes] = {}  # the values in those parts
 
 
 class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
-    """The mark that this node is unbroken. It is in the run directory, so that it is gone with the boot. It counts only for this boot and
-    generation. `met`: the boot of the other node which it met last; `is_gone`: that one has stepped aside since, or `is_off`."""
+    """A marker that this node is *unbroken*: in this boot, it has had the whole state and a replica set of both disks.
+
+    An unbroken node knows that the other one has not continued without it. The marker is in the run directory, so that
+    a reboot removes it. It is valid only for this boot and generation.
+    """
 
     boot: str
     generation: int
-    met: str = ""
-    is_gone: bool = False
-    is_off: bool = False
+    met: str = ""  # the boot of the other node that this node last met
+    is_gone: bool = False  # that boot has since withdrawn, or is off
+    is_off: bool = False  # that boot is known to be powered off or reset
 
 
 class Added(msgspec.Struct, frozen=True, array_like=True, tag="entry"):
-    """A record of the journal: the entry with this number."""
+    """A journal record that holds the log entry with this number."""
 
     number: int
     entry: bytes
 
 
 class Manned(msgspec.Struct, frozen=True, array_like=True, tag="crew"):
-    """A record of the journal: from here on, this is the crew."""
+    """A journal record that sets the in-sync replica set from here on."""
 
     crew: Crew
 
@@ -211,7 +222,7 @@ def decode_record(data: bytes) -> Record:
 
 
 def replayed(image: Image, records: Iterable[Record]) -> Image:
-    """The image with what the journal has behind it. Raises ValueError where an entry is missing."""
+    """Return the snapshot with the journal's records appended. Raises ValueError if an entry is missing."""
     tail, crew, digest = list(image.tail), image.crew, image.digest
     for record in records:
         if isinstance(record, Manned):
@@ -225,5 +236,8 @@ def replayed(image: Image, records: Iterable[Record]) -> Image:
 
 
 def chained(digest: int, entry: bytes) -> int:
-    """The digest of a log with one more entry. It is over all entries in their order: two logs of equal length and digest are equal."""
+    """Return the digest of a log after appending an entry.
+
+    The digest covers all entries in order, so two logs with the same length and digest are equal.
+    """
     return zlib.crc32(entry, digest)

@@ -1,6 +1,7 @@
-"""What programs of a node ask its store, and what it answers (`RUN_DIR/store.sock`: frames with one msgpack value each).
+"""The client protocol of the key-value store: the requests of local programs, and the replies.
 
-Each answer bears the number of its question. The questions of a connection may be under way at the same time.
+`RUN_DIR/store.sock` carries frames with one msgpack value each. Each reply has the number of its request, so a
+connection may have several requests in flight. A *claim* is a named lock that only one holder can have at a time.
 """
 
 from __future__ import annotations
@@ -18,26 +19,27 @@ from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
 from .won import DISABLED
 
 SOCKET_NAME = "store.sock"
-ETCD_SOCKET_NAME = (
-    "store-etcd.sock"  # for the process that speaks to clients of etcd: it gets only keys that begin with `PUBLIC`
-)
-ETCD_VERSION = "3.4.0"  # as which it answers: from there on Patroni uses the prefix /v3
-ETCD_USER = "quorate-store"  # as which it runs, where there is such a user
-PUBLIC = b"/"  # keys of other programs begin so
-OWN = b"quorate/"  # and the store's own so, which all have a lease
-FRAME_BYTES_MAX = 8 * 1024 * 1024  # an answer may be the whole store
+# The socket for the etcd gateway process. It gives access only to keys that begin with `PUBLIC`.
+ETCD_SOCKET_NAME = "store-etcd.sock"
+ETCD_VERSION = "3.4.0"  # the version that the gateway reports; from this one on, Patroni uses the prefix /v3
+ETCD_USER = "quorate-store"  # the gateway runs as this user, if it exists
+PUBLIC = b"/"  # the prefix of other programs' keys
+OWN = b"quorate/"  # the prefix of the store's own keys, which all have a lease
+FRAME_BYTES_MAX = 8 * 1024 * 1024  # a reply may contain the whole store
 
 
 class Do(msgspec.Struct, frozen=True, tag="do"):
+    """A request to run a transaction."""
+
     do: Transaction
 
 
 class Read(msgspec.Struct, frozen=True, tag="read"):
-    """Read a key or a range of keys. `is_fresh`: with everything that had been acknowledged to anybody when it was asked."""
+    """A request to read a key or a range of keys."""
 
     key: bytes
     end: bytes = b""
-    is_fresh: bool = True
+    is_fresh: bool = True  # the result must include every change acknowledged to any client before the request
 
 
 class Grant(msgspec.Struct, frozen=True, tag="grant"):
@@ -53,46 +55,47 @@ class Revoke(msgspec.Struct, frozen=True, tag="revoke"):
 
 
 class Claim(msgspec.Struct, frozen=True, tag="claim"):
-    """Claim a name for this node. `ttl_ms` 0: until it is released, or this boot is over. `holder`: one of several on this node that
-    exclude each other."""
+    """A request to claim a name for this node."""
 
     name: str
-    ttl_ms: int = 0
-    holder: str = ""
+    ttl_ms: int = 0  # 0: until the claim is released or this boot ends
+    holder: str = ""  # distinguishes holders on this node, which exclude each other
 
 
 class Release(msgspec.Struct, frozen=True, tag="release"):
-    """Release a claim. `holder` None: whoever has it on this node."""
+    """A request to release a claim. If `holder` is None, it applies to any holder on this node."""
 
     name: str
     holder: str | None = None
 
 
 class Claims(msgspec.Struct, frozen=True, tag="claims"):
-    """All that are held, or the one of this name."""
+    """A request to list all claims that are held, or only the one with this name."""
 
     name: str = ""
 
 
 class Restore(msgspec.Struct, frozen=True, tag="restore"):
-    """A part of the values of a backup. The last one changes all at one stroke."""
+    """A request with one part of a backup. The last part applies all of them atomically."""
 
     part: Refill
 
 
 class AskState(msgspec.Struct, frozen=True, tag="look"):
-    """How the store is: `StoreState`."""
+    """A request for the `StoreState`."""
 
 
 class Accept(msgspec.Struct, frozen=True, tag="accept-loss"):
-    """A person says that this disk's values count. `node`: the other one, whose newer values may be lost."""
+    """An operator's decision to use this disk's values. `node` is the other node, whose newer values may be lost."""
 
     node: str
 
 
 class Watch(msgspec.Struct, frozen=True, tag="watch"):
-    """All changes of these keys from the revision `since` on, or from now on (0). The answers are `Watching`, then `Seen` again and again,
-    and `WatchEnded` last, all with the same number."""
+    """A request to watch these keys from the revision `since`, or from now if it is 0.
+
+    The replies are `Watching`, any number of `Seen`, and finally `WatchEnded`, all with the same number.
+    """
 
     key: bytes
     end: bytes = b""
@@ -100,113 +103,124 @@ class Watch(msgspec.Struct, frozen=True, tag="watch"):
 
 
 class Unwatch(msgspec.Struct, frozen=True, tag="unwatch"):
-    """Ends the watch whose question had this number. There is no answer."""
+    """A request to end the watch whose request had this number. There is no reply."""
 
     number: int
 
 
 class Part(msgspec.Struct, frozen=True, tag="part"):
-    """A request that this node leave the store, and stay in the cluster: the other one goes on without it."""
+    """A request that this node leave the store but stay in the cluster. The other node continues without it."""
 
 
 Request = Union[Do, Read, Grant, Renew, Revoke, Claim, Release, Claims, Restore]
 
 
 class TransactionDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
-    """What a transaction did. `steps` has one item for each: nothing, how many keys were deleted, or a nested one."""
+    """The result of a transaction."""
 
     revision: int
     succeeded: bool
+    # for each step: None, the number of deleted keys, or a nested result
     steps: tuple[Union[TransactionDone, int, None], ...] = ()
 
 
 class Found(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
+    """The reply to `Read`."""
+
     revision: int
     rows: tuple[tuple[bytes, KeyValue], ...]
 
 
 class Refused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
-    """The answer that a request is refused. Nothing was changed. `code`: "no-lease", "full", "too-large", "other-restore", or what `store`
-    in `model.words` has for it, with `about` as its node or name."""
+    """The reply that a request was refused. Nothing was changed.
+
+    `code` is "no-lease", "full", "too-large", "other-restore", or a code from the table `store` in `model.words`.
+    `about` is the node or name for that message.
+    """
 
     code: str
     about: str = ""
 
 
 class Granted(msgspec.Struct, frozen=True, tag="granted"):
-    """The answer about a lease: its number and its time. `ttl_ms` -1: there is no such lease (any more)."""
+    """The reply about a lease, with its number and TTL. `ttl_ms` is -1 if the lease does not exist or has ended."""
 
     lease: int
     ttl_ms: int
 
 
 class Claimed(msgspec.Struct, frozen=True, tag="claimed"):
-    """Which node has the claim; "": none. `is_mine`: who asked has it; of a list, this boot of this node."""
+    """The reply about a claim."""
 
     name: str
-    node: str
-    is_mine: bool
+    node: str  # the node that has the claim; "" if none
+    is_mine: bool  # the requester has it; in a list, this boot of this node has it
 
 
 class Held(msgspec.Struct, frozen=True, tag="held"):
+    """The reply to `Claims`."""
+
     claims: tuple[Claimed, ...]
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
-    """The answer that a request is not possible now. `code`: why, a sentence in `model.words` (`store`). `may_count`: the change may be
-    done all the same. `about`: the other node, and `because`: what the manager waits for, where the store's process fills them in."""
+    """The reply that a request cannot be served now. The store's process may fill in `about` and `because`."""
 
-    code: str
-    may_count: bool = False
-    about: str = ""
-    because: Sentence | None = None
+    code: str  # the reason: a code from the table `store` in `model.words`
+    may_count: bool = False  # the change may still take effect
+    about: str = ""  # the other node
+    because: Sentence | None = None  # what the manager is waiting for
 
 
 class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
-    """The state of the store on this node. `mode`: "waits", "going", "alone", "meeting", "both" or "closed". `why`: why nothing can be
-    changed; "": it can. `is_released`: this node has left the store, and the other goes on without it. `kept`: files with values that do
-    not count any more. `because`: what the manager waits for."""
+    """The state of the store on this node."""
 
     node: str
     other: str
-    mode: str
-    why: str
+    mode: str  # "waits", "going", "alone", "meeting", "both" or "closed"
+    why: str  # why the store accepts no changes; "" if it does
     generation: int
     revision: int
     keys: int
     leases: int
     claims: int
     bytes: int = 0
-    is_released: bool = False
-    kept: tuple[str, ...] = ()
-    because: Sentence | None = None
+    is_released: bool = False  # this node has left the store, and the other continues without it
+    kept: tuple[str, ...] = ()  # files with values that were discarded
+    because: Sentence | None = None  # what the manager is waiting for
 
 
 class Watching(msgspec.Struct, frozen=True, tag="watching"):
-    """The watch has begun."""
+    """The reply that the watch has started."""
 
 
 class Seen(msgspec.Struct, frozen=True, tag="seen"):
+    """Changes to watched keys."""
+
     events: tuple[Event, ...]
 
 
 class WatchEnded(msgspec.Struct, frozen=True, tag="ended"):
-    """Some changes may be missing: read everything again. `oldest`: the first revision that a watch can begin with."""
+    """The watch has ended and may have missed changes, so the client must read everything again."""
 
-    oldest: int
+    oldest: int  # the first revision from which a watch can start
 
 
 Reply = Union[TransactionDone, Found, Refused, Granted, Claimed, Held, Unavailable]
 
 
 class StoreQuestion(msgspec.Struct, frozen=True, array_like=True):
+    """A request, with the number that its reply will carry."""
+
     number: int
     request: Union[Request, AskState, Accept, Part, Watch, Unwatch]
-    uid: int | None = None  # for whom the etcd gateway asks; ignored on `store.sock`
+    uid: int | None = None  # the user on whose behalf the etcd gateway asks; ignored on `store.sock`
 
 
 class Answered(msgspec.Struct, frozen=True, array_like=True):
-    """An answer, with the number of its question. `cluster`, `generation`, `revision`: of the store, when it answered."""
+    """A reply, with the number of its request. `cluster`, `generation` and `revision` describe the store at the time of
+    the reply.
+    """
 
     number: int
     answer: Union[Reply, StoreState, Watching, Seen, WatchEnded]
@@ -225,20 +239,23 @@ def encode(value: StoreQuestion | Answered) -> bytes:
 
 
 def decode_question(data: bytes) -> StoreQuestion:
-    """Decode a program's question. Raises msgspec.MsgspecError."""
+    """Decode a client's request. Raises msgspec.MsgspecError."""
     return decode_bounded(_question_decoder, data)
 
 
 def decode_answer(data: bytes) -> Answered:
-    """Decode the store's answer. Raises msgspec.MsgspecError."""
+    """Decode the store's reply. Raises msgspec.MsgspecError."""
     return decoded(_answer_decoder, data)
 
 
-# Which keys of the store a request touches: so that a program gets only those that are its own.
+# Access control: find the keys that a request touches, so that a program can be restricted to its own.
 
 
 def is_under(request: object, prefix: bytes) -> bool:
-    """Whether all keys of the request begin so. Leases have no keys: who knows their number may renew and end them."""
+    """Return whether all keys of the request begin with `prefix`.
+
+    Lease requests have no keys, so any client that knows a lease's number may renew or revoke it.
+    """
     return all(_begins(key, end, prefix) for key, end in _ranges(request))
 
 
@@ -263,18 +280,20 @@ def _begins(key: bytes, end: bytes, prefix: bytes) -> bool:
 
 
 def end_of(prefix: bytes) -> bytes:
-    """The first key behind all that begin so; a zero byte where there is none."""
+    """Return the first key after all keys with this prefix, or a zero byte if there is none."""
     short = prefix.rstrip(b"\xff")
     return short[:-1] + bytes((short[-1] + 1,)) if short else b"\0"
 
 
 def is_disabled(answer: Unavailable) -> bool:
-    """Return whether the answer is that of a disabled store. To the guardian of a claim, such a store says "leaving"."""
+    """Return whether the reply comes from a disabled store. Such a store replies "leaving" to the process that guards a
+    claim.
+    """
     return answer.code == DISABLED or (answer.because is not None and answer.because.code == f"store.{DISABLED}")
 
 
 def why_not(answer: Unavailable) -> Sentence:
-    """The sentence that says why the store cannot do something now."""
+    """Return the message that explains why the store cannot serve a request now."""
     why = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
     if answer.because is not None and answer.code == "not-off":
         why = say("store.not-off-because", node=answer.about, because=answer.because)

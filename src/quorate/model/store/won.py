@@ -1,8 +1,10 @@
-"""What a node's store tells the managers, as a private attribute of the node: what it has won, and why it is closed.
+"""The private node attribute in which a node's key-value store reports to the managers which keys it has won, and why
+it is closed.
 
-A key is *won* if a transaction created it that asked for its absence, and a lease goes with it: so a primary takes its key, as Patroni's
-does. After a cut between the nodes, these keys count like promoted instances, and a claim of `quorate claim` like a started one: else the
-node of the replica could fence that of the primary.
+A key is *won* if it has a lease and was created by a transaction that required it to be absent. That is how a primary,
+such as Patroni's, takes its leader key. When the nodes lose contact, these keys count like promoted instances in
+deciding which node fences first, and a claim from `quorate claim` counts like a started instance. Otherwise the
+replica's node could fence the primary's.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ CAUSE_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it co
 DISABLED = "disabled"
 PART_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
-LASTING = (  # until somebody does something
+LASTING = (  # reasons for being closed that persist until an operator acts
     "may-be-old",
     "missing-disk",
     "new-disk",
@@ -28,13 +30,12 @@ LASTING = (  # until somebody does something
 
 
 class Won(msgspec.Struct, frozen=True):
-    """What a node's store tells the managers. `keys`: of programs. `claims`: 1 if there are any; how many there are says nothing of how
-    much they matter. `why`: nothing can be changed there, one of `LASTING`; `other`: the other node of the store."""
+    """The report of a node's store to the managers."""
 
-    keys: int = 0
-    claims: int = 0
-    why: str = ""
-    other: str = ""
+    keys: int = 0  # the number of keys that programs have won
+    claims: int = 0  # 1 if there are any claims; their number says nothing about their importance
+    why: str = ""  # why the store accepts no changes, if that is one of `LASTING`
+    other: str = ""  # the other node of the store
 
 
 def text_of(won: Won) -> str:
@@ -42,7 +43,7 @@ def text_of(won: Won) -> str:
 
 
 def read(text: str | None) -> Won:
-    """The value of the attribute. Any other text gives an empty one: a person may have set it."""
+    """Parse the value of the attribute. Malformed text, such as a value set by hand, gives an empty report."""
     parts = (text or "").split(",", 3)
     if len(parts) != 4 or not all(part.isascii() and part.isdecimal() and len(part) < 6 for part in parts[:2]):
         return Won()

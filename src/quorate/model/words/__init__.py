@@ -1,9 +1,17 @@
-"""The words for what the core and the model say as codes with fields: one table for each language and part of the program.
+"""Formats localized messages. The core and the model produce a message as a code with fields (`Sentence`), and this
+package has the texts.
 
-A table is loaded when its first sentence is wanted, so that a process which shows none has none in memory. A template names its
-fields as `str.format` has them. Behind the colon stands a format of the language (`FORMATS`), two words for one and for several
-(`{names:is|are}`), or what `format` understands. Where a template has a line break, what to do begins: `problem_and_remedy` takes the
-two apart, and other texts go on in the same line. How reports look in a node's log is in `reports`.
+There is one table of templates for each language and component. A table is loaded on first use, so a process that shows
+no messages keeps none in memory.
+
+A template names its fields as for `str.format`. The format spec after the colon is one of:
+
+- a format of the language (`FORMATS`);
+- a singular and a plural form, as in `{names:is|are}`;
+- anything that `format` accepts.
+
+A line break in a template marks the start of the remedy. `problem_and_remedy` splits the message there, and otherwise
+the text continues on the same line. `reports` formats the entries of a node's log.
 """
 
 from __future__ import annotations
@@ -19,18 +27,18 @@ from quorate.model.sentences import Said, Sentence
 
 LANGUAGES = ("english", "chinese")
 _BREAK = "\n"
-_PROBLEM, _REMEDY = "/problem", "/remedy"  # behind the code of a sentence: this part of it alone
+_PROBLEM, _REMEDY = "/problem", "/remedy"  # suffixes of a message code that select only that part
 
 
 def in_words(said: Said, language: str = LANGUAGES[0]) -> str:
-    """A sentence in the words of a language. A text is given back as it is."""
+    """Return the text of a message in a language. A plain string is returned unchanged."""
     if isinstance(said, str):
         return said
     return _Writer(language).vformat(_template(said.code, language), (), said.fields)
 
 
 def problem_and_remedy(said: Said) -> tuple[Said, Said]:
-    """What is wrong, and what to do about it: "" where the template does not part them."""
+    """Split a message into the problem and the remedy. The remedy is "" if the template has no line break."""
     if isinstance(said, str) or _BREAK not in _whole_template(said.code, LANGUAGES[0]):
         return said, ""
     return Sentence(said.code + _PROBLEM, said.fields), Sentence(said.code + _REMEDY, said.fields)
@@ -56,7 +64,11 @@ def table(language: str, part: str) -> Mapping[str, str]:
 
 
 def has_words(said: Said, language: str) -> bool:
-    """Whether the language has this sentence with its fields, and those within it. One from another release may be unknown here."""
+    """Return whether the language has templates for this message and all nested ones, and the messages have the fields
+    that these need.
+
+    A message from another release may be unknown to this one.
+    """
     if isinstance(said, str):
         return True
     part, _, name = said.code.removesuffix(_PROBLEM).removesuffix(_REMEDY).partition(".")
@@ -77,7 +89,9 @@ def _has_table(language: str, part: str) -> bool:
 
 
 def readable(said: object, text: str) -> Said:
-    """The sentence, or the text beside it if this release cannot say it: another release has written it, or a person."""
+    """Return the message, or the fallback `text` if this release cannot format it because another release or a user
+    wrote it.
+    """
     if not isinstance(said, Sentence):
         return text
     try:
@@ -111,11 +125,11 @@ class _Writer(string.Formatter):
         return str(super().format_field(value, format_spec))
 
 
-# Errors that say what is wrong as a code with fields.
+# Exceptions that carry a localized message.
 
 
 class SaidError(ValueError):
-    """An error with a sentence. Its text is the English sentence, made when somebody reads it."""
+    """An error with a localized message, which is in `said`. `str` formats it in English on demand."""
 
     def __init__(self, said: Said) -> None:
         super().__init__(said)
@@ -126,6 +140,8 @@ class SaidError(ValueError):
 
 
 def said_by(error: BaseException) -> Said:
-    """The sentence, or the text of an error that has none: one of Python or of a library."""
+    """Return the localized message of an error, or its plain text if it has none, as with errors from Python or a
+    library.
+    """
     said: Said | None = getattr(error, "said", None)
     return str(error) if said is None else said

@@ -1,7 +1,8 @@
-"""Reports of a node's log, and troubles and alerts that are made of them, in words.
+"""Formats the reports in a node's log, and the problems and alerts that are derived from them.
 
-Reports are data (code and fields) until here. A code may have several sentences: the first one whose fields are all there
-is taken. Fields that a sentence does not use follow behind it; a code without a sentence is shown by its fields.
+A report is a code with fields until it gets here. A code may have several templates, and the first one whose fields are
+all present is used. Fields that the template does not use are appended. A code without a template is shown as its
+fields.
 """
 
 from __future__ import annotations
@@ -15,8 +16,11 @@ from quorate.model.words.english.reports import SENTENCES
 
 
 def sentence(code: str, fields: Mapping[str, Said], *, whole: bool = True) -> str:
-    """The report in words. An empty field counts as absent for a sentence, unless no other one fits. `whole`: with the fields that
-    the sentence has not used."""
+    """Return the text of a report.
+
+    An empty field counts as absent when a template is chosen, unless no template fits otherwise. If `whole` is set, the
+    fields that the template does not use are appended.
+    """
     told = {name: in_words(value) for name, value in fields.items()}
     present = {name: value for name, value in told.items() if value}
     for known in (present, told):
@@ -35,5 +39,5 @@ def _listed(fields: Mapping[str, str]) -> str:
 
 
 def _one_line(value: str) -> str:
-    """Several lines of an agent are joined: a report is read as a sentence."""
+    """Join multi-line text, such as an agent's output, because a report is shown as one sentence."""
     return one_line(" ".join(value.split()) if any(c in value for c in "\n\r\t") else value)

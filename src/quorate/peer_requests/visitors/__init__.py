@@ -1,6 +1,7 @@
-"""Who may enter the console, and what each visitor may ask the cluster.
+"""Authentication and authorization of the console's users.
 
-The console faces a network, so it is not believed: it hands on what its visitors have sent. Here, with root's rights and with keys that the
-console cannot read, `judge` finds out who they are, and `console_socket` passes the requests that their session or token permits on to
-the manager in their name. `login_socket` gives links to those who have an account on this node.
+The console faces the network, so it is not trusted: it only forwards the credentials that its users send. This package
+runs as root, with keys that the console cannot read. The class `Authenticator` verifies the credentials.
+`console_socket` forwards to the manager, in the user's name, the requests that the user's session or token permits.
+`login_socket` issues login links to users with an account on this node.
 """

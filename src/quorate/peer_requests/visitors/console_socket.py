@@ -1,8 +1,11 @@
-"""The console's socket: each of its requests goes to the manager in the name of who has proved who he is, or not at all.
+"""The socket for the console's requests. Each is forwarded to the manager in the name of an authenticated user, or
+refused.
 
-The manager believes root whom he names, and the courier is root. The directory of the socket keeps all others out. What a visitor asks
-takes nothing from the others: each user may have `REQUESTS_MAX` requests of a kind under way, on connections of their own. So programs that
-wait for the cluster hold up no fencing of the same user.
+The manager lets root act in any user's name, and the peer RPC service runs as root. The permissions of the socket's
+directory keep everyone but the console out.
+
+Users cannot starve each other: each may have `REQUESTS_MAX` requests of each type in flight, each on its own connection
+to the manager. So programs that wait for the cluster do not block a fencing request, even of the same user.
 """
 
 from __future__ import annotations
@@ -35,15 +38,15 @@ from quorate.tools.masks import Masks
 
 from .judge import Authenticator, Refused
 
-# What a visitor of the console may ask the manager: no more than his session or token permits, whoever speaks for him.
-# His rights by the access lists are the manager's to judge. `read` asks for the status only. `operate` may do what the console's buttons
-# do: the same functions that judge access lists compare a change of the configuration with `OPERATING`. The console itself may look,
-# without the secrets of the configuration, and hand on the signed answers to alerts.
+# A console user may ask the manager no more than their session or token permits, whoever forwards the request. ACLs are
+# enforced by the manager. The scope `read` may only query the status. The scope `operate` may do what the console's
+# buttons do: a configuration change is checked against `OPERATE_XPATHS` by the same functions that enforce ACLs. The
+# console itself may read the status, without the configuration's secrets, and forward signed answers to alerts.
 
 
-_FOLLOWING: Final = (protocol.Fate, protocol.WaitIdle)  # what was begun
+_FOLLOWING: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
 _ATTRIBUTES: Final = ("standby", "maintenance")
-BY_LINK: Final = ("now", "no")  # answers of who came by the link of an alert
+BY_LINK: Final = ("now", "no")  # The answers that may be given through the signed link in an alert.
 OPERATING: Final = (
     "//nodes/node/instance_attributes/nvpair[@name='standby']",
     "//nodes/node/instance_attributes/nvpair[@name='maintenance']",
@@ -57,7 +60,9 @@ _WHO = "visitor"
 
 
 def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
-    """Why the scope does not permit it; "" if it does. `node`: about which a link of an alert may give the answer."""
+    """Return why the user's scope does not permit a request, or "" if it does. `node` is the node that an alert link
+    may answer for.
+    """
     is_patch = isinstance(request, protocol.CibChange) and request.kind == "patch" and not request.forced
     if not CONSOLE_BACKEND.allows(Role.AUTHENTICATED, request) or (
         isinstance(request, protocol.CibChange) and not is_patch
@@ -77,13 +82,18 @@ def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
 
 
 def _is_operating(request: protocol.Request) -> bool:
-    """A patch is looked at with the document for which it is (`_exceeds`)."""
+    """Return whether the scope `operate` may send this request. Patches are checked separately, against the CIB
+    (`_check_operate_patch`).
+    """
     return not isinstance(request, protocol.AttributeSet) or (request.name in _ATTRIBUTES and not request.pattern)
 
 
 def _exceeds(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
-    """Exit code and reason if a patch does more than to operate; (0, "") if not. It has to be for this very document, as the manager will
-    see to it that it is for its own."""
+    """Return an exit code and a reason if a patch exceeds the scope `operate`, and otherwise (0, "").
+
+    The patch must be for exactly this version of the configuration. The manager in turn checks that it is for the
+    current one.
+    """
     cib = Cib.parse(document)
     try:
         source = parse_fragment(patch).find("version/source")
@@ -103,7 +113,7 @@ def _exceeds(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
 
 
 def _with_lists(cib: Cib) -> None:
-    """The document with `OPERATING` as its only access lists, and these switched on."""
+    """Replace the CIB's ACLs with one role that may write `OPERATE_XPATHS`, and enable ACLs."""
     configuration = cib.configuration
     for former in configuration.findall("acls"):
         configuration.remove(former)
@@ -124,13 +134,14 @@ def _with_lists(cib: Cib) -> None:
 
 
 CLIENT = "console"
-OWN = "root"  # for whom the console itself looks
-QUESTION_BYTES_MAX = 16 * 2**20  # twice what its guard takes of a visitor
+OWN = "root"  # The user as which the console itself reads.
+QUESTION_BYTES_MAX = 16 * 2**20  # Twice the largest body that the console accepts from a user.
 CONNECTIONS_MAX = CONSOLE_BACKEND.limits[CONNECTIONS].others
-REQUESTS_MAX = 32  # of one user and one kind
-ALL_REQUESTS_MAX = 2_048  # of a connection
-SMALL_BYTES, HELD_BYTES_MAX = 64 * 1024, 128 * 2**20  # of all requests under way; there is always room for small ones
-LARGE_MAX = 8  # answers with a document that the console has not read yet
+REQUESTS_MAX = 32  # Per user and request type.
+ALL_REQUESTS_MAX = 2_048  # Per connection.
+# The limit is for all requests in flight together. Small ones are always accepted.
+SMALL_BYTES, HELD_BYTES_MAX = 64 * 1024, 128 * 2**20
+LARGE_MAX = 8  # Replies with a CIB that the console has not read yet.
 ANSWER_SECONDS = 330.0
 RC_BUSY, RC_SILENT, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
 LISTS = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
@@ -138,16 +149,18 @@ BUSY = say("entry.busy")
 
 
 class ConsoleSocket:
-    """Takes the console's requests, checks who makes them, and passes them to the manager. `manager`: the manager's socket. `complain` is
-    told what must not happen."""
+    """Accepts the console's requests, authenticates their users, and forwards them to the manager.
+
+    `manager` is the path of the manager's socket. `report_error` is called for internal errors.
+    """
 
     def __init__(self, judge: Authenticator, manager: Path, complain: Callable[[str], None]) -> None:
         self._judge, self._manager, self._complain = judge, manager, complain
         self._connections = 0
-        self._held = 0  # bytes
+        self._held = 0  # The total size of the requests in flight.
         self._under_way: Counter[tuple[str, type]] = Counter()
         self._large = asyncio.Semaphore(LARGE_MAX)
-        self._shown = (b"", b"")  # a document, and the same without secrets
+        self._shown = (b"", b"")  # The last CIB, and the same with secrets masked.
 
     async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tasks: set[asyncio.Task[None]] = set()
@@ -162,7 +175,7 @@ class ConsoleSocket:
                 tasks.add(task := asyncio.create_task(self._serve(request, writer)))
                 task.add_done_callback(partial(self._done, tasks, size))
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
-            pass  # the console has ended, or is of another version
+            pass  # The console has exited, or is of another release.
         finally:
             self._connections -= 1
             for task in tasks:
@@ -170,8 +183,10 @@ class ConsoleSocket:
             writer.close()
 
     async def _received(self, reader: asyncio.StreamReader) -> tuple[visits.Request, int]:
-        """Read a request. Return it with its size, which counts until it is answered. Raises OSError for more than a console of ours
-        sends."""
+        """Read a request, and return it with its size, which counts toward the limit until it is answered.
+
+        Raises OSError if the peer sends more than a genuine console would.
+        """
         length = await frames.read_length(reader, QUESTION_BYTES_MAX)
         if length > SMALL_BYTES and self._held + length > HELD_BYTES_MAX:
             raise OSError("too much at once")
@@ -194,19 +209,21 @@ class ConsoleSocket:
         except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
             why = getattr(error, "strerror", None) or "no answer"
             await _say(writer, _reply(request, RC_SILENT, f"The cluster does not run on this node ({why})"))
-        except Exception as error:  # whatever the console sends, it does not end this process
+        except Exception as error:  # Nothing that the console sends may crash this process.
             self._complain(f"a request of the console: {type(error).__name__}: {error}")
             await _say(
                 writer, _reply(request, RC_INTERNAL, "The courier of this node has made a mistake. The log says more.")
             )
         finally:
-            if isinstance(request, protocol.Subscribe):  # without the manager the console has to connect anew
+            # The manager's connection has ended, so the console must reconnect.
+            if isinstance(request, protocol.Subscribe):
                 writer.close()
 
     @contextlib.contextmanager
     def _place_of(self, user: str, request: protocol.Request) -> Iterator[None]:
-        """Count a request among those that a user has under way, for the time of the block. Raises Refused when this user has no place
-        left."""
+        """Count a request as in flight for a user while the block runs. Raises Refused if the user has too many of its
+        type.
+        """
         place = user, type(request)
         if self._under_way[place] >= REQUESTS_MAX:
             raise Refused("busy", BUSY, RC_BUSY)
@@ -215,7 +232,7 @@ class ConsoleSocket:
             yield
         finally:
             self._under_way[place] -= 1
-            self._under_way += Counter()  # who has none is forgotten
+            self._under_way += Counter()  # Drops the entries whose count is zero.
 
     async def _answer(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
@@ -249,8 +266,11 @@ class ConsoleSocket:
         return msgspec.structs.replace(found, is_restricted=await self._has_lists())
 
     async def _has_lists(self) -> bool:
-        """Whether any set of options switches them on, whenever its rules hold; also where nobody says so. Only the few pairs that can do
-        it are asked for: this is done for each request of a visitor, and others wait meanwhile."""
+        """Return whether ACLs may be enabled: if any option set enables them, regardless of its rules, or if the
+        manager does not say.
+
+        Only the few relevant pairs are queried, because this runs for each request of a user while other requests wait.
+        """
         try:
             question = protocol.CibQuery(serial=1, xpath=LISTS, no_children=True, user=OWN, client=CLIENT)
             answer = protocol.decode_answer(await self._asked(question))
@@ -281,7 +301,7 @@ class ConsoleSocket:
         await self._pass_on(named, writer)
 
     async def _check(self, patch: bytes) -> None:
-        """Check that a patch stays within the scope of a user who may only operate. Raises Refused."""
+        """Check that a patch stays within the scope `operate`. Raises Refused."""
         answer = protocol.decode_answer(await self._asked(protocol.CibQuery(serial=1, user=OWN, client=CLIENT)))
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
             raise Refused("disconnect", "The manager does not tell the configuration", RC_SILENT)
@@ -290,7 +310,7 @@ class ConsoleSocket:
             raise Refused("scope", problem, rc)
 
     async def _own(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
-        """What the console asks without a visitor."""
+        """Serve a request that the console makes for itself rather than for a user."""
         request = msgspec.structs.replace(request, user=OWN, groups=(), client=CLIENT)
         if isinstance(request, protocol.StatusQuery) and request.cib:
             async with self._large:
@@ -314,12 +334,14 @@ class ConsoleSocket:
             await writer.drain()
 
     async def _asked(self, request: protocol.Request) -> bytes:
-        """The answer as it came. Raises OSError, TimeoutError, IncompleteReadError."""
+        """Send a request to the manager and return its undecoded answer. Raises OSError, TimeoutError or
+        IncompleteReadError.
+        """
         async with asyncio.timeout(ANSWER_SECONDS):
             return await manager_client.pass_on(self._manager, request)
 
     async def _follow(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
-        """Pass the manager's answers on, until the manager ends."""
+        """Relay the manager's notifications until the manager exits."""
         async with manager_client.answers_to(self._manager, request) as reader:
             while True:
                 writer.write(frames.frame(await frames.read(reader, protocol.FRAME_BYTES_MAX)))

@@ -1,4 +1,6 @@
-"""Who a visitor of the console is, by what his browser or program has sent: a token, a session, or the link of an alert."""
+"""Authenticates console users by the credential that their browser or program sends: a token, a session, or the signed
+link in an alert.
+"""
 
 from __future__ import annotations
 
@@ -29,24 +31,27 @@ from quorate.model.words import in_words
 from . import sessions
 from .sessions import Codes, RevokedSessions, Session
 
-# Whether a user still has an account on this node, and in which groups he is.
-# Who has none any more has no rights, whatever token or session names him. A directory service that does not answer says nothing about
-# anybody: who was found in the last hour keeps the groups that he had, so that an operator can act while the network is in trouble. Who
-# was not found is asked for again with his next request, and nothing is revoked.
+# Account lookup: whether a user still exists on this node, and their groups. A user without an account has no
+# permissions, whatever token or session names them. A directory service that does not answer proves nothing, so a user
+# who was found within the last hour keeps their groups. That lets an operator act during a network failure. A user who
+# was not found is looked up again on their next request, and nothing is revoked.
 
 
-YOUNG_NS = 2 * SECOND  # a directory service is asked no more often
-KEPT_NS = 3600 * SECOND
+YOUNG_NS = 2 * SECOND  # The directory service is asked at most this often per user.
+KEPT_NS = 3600 * SECOND  # How long cached groups are used while the directory service is silent.
 DIRECTORY_SECONDS = 5.0
-KNOWN_SECONDS = 0.5  # for who was found before
+KNOWN_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
 _KNOWN_MAX = 1_000
 T = TypeVar("T")
-_DIRECTORY = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")  # it may hang, and nothing else with it
+# Separate, so that a hung lookup blocks nothing else.
+_DIRECTORY = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
 
 
 async def looked_up(find: Callable[..., T], *given: object) -> T:
-    """Call `find(*given)`, which asks the directory service, in a pool of threads of its own. So many people can wait for it, and hold up
-    no work of the courier."""
+    """Call `find(*args)`, which queries the directory service, in a dedicated thread pool.
+
+    However many callers wait for it, they do not block the other work of the peer RPC service.
+    """
     return await asyncio.get_running_loop().run_in_executor(_DIRECTORY, find, *given)
 
 
@@ -56,7 +61,7 @@ class _Known(msgspec.Struct):
 
 
 class Accounts:
-    """A cache of the users' groups. `find`: as `host/accounts.groups_of`. It is called in a thread."""
+    """A cache of the users' groups. `find` works like `host/accounts.groups_of`, and is called in a thread."""
 
     def __init__(self, find: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now) -> None:
         self._find, self._now = find, now
@@ -64,7 +69,10 @@ class Accounts:
         self._asking: dict[str, asyncio.Future[tuple[str, ...]]] = {}
 
     async def groups_of(self, user: str) -> tuple[str, ...]:
-        """The groups of a user. Raises Gone, Silent. Root is always there. A number is that of a user who had no name when he came in."""
+        """Return the groups of a user. Raises Gone or Silent.
+
+        Root always exists. A numeric name is the uid of a user who had no name at login.
+        """
         if user == "root" or user.isdecimal():
             return ()
         known = self._known.get(user)
@@ -97,14 +105,14 @@ class Accounts:
             self._known.pop(user, None)
 
 
-LEFT = "console-left"  # in the state directory
+LEFT = "console-left"  # In the state directory.
 CODE_CHARACTERS_MAX = 64
 _BOOK = msgspec.json.Decoder(Book)
 RC_PERMISSION, RC_UNAVAILABLE = 4, 102
 
 
 class Refused(Exception):
-    """One sentence. `code`: as the console's API has it."""
+    """A refused request. `said` is one sentence for the user, and `code` is the error code in the console's API."""
 
     def __init__(self, code: str, said: Said, rc: int = RC_PERMISSION) -> None:
         super().__init__(in_words(said))
@@ -112,8 +120,10 @@ class Refused(Exception):
 
 
 class Authenticator:
-    """Decides who may use the console, by login links, sessions and tokens. `is_plain`: without TLS. `complain` is told which file cannot
-    be used."""
+    """Decides who may use the console, based on login links, sessions and tokens.
+
+    `is_plain` means that the console runs without TLS. `report_error` is called when a file cannot be used.
+    """
 
     def __init__(
         self,
@@ -133,7 +143,7 @@ class Authenticator:
         self._key = ""
 
     async def visitor(self, proof: str) -> Judged:
-        """Find out who a visitor is, from a token or a session. Raises Refused."""
+        """Identify a user from `proof`, which is a token or a session. Raises Refused."""
         if not self.book().key:
             raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
         kind, _, given = proof.partition(" ")
@@ -160,7 +170,7 @@ class Authenticator:
         return Judged(user=session.user, groups=groups, scope=session.scope, incident=session.incident, client=client)
 
     def node_of(self, proof: str) -> str:
-        """The node about which a visitor with the link of an alert may answer; "" for one who came in another way."""
+        """Return the node that a session from an alert link may answer for, or "" for any other credential."""
         session = self._session(proof)
         return session.node if session is not None and session.incident else ""
 
@@ -183,7 +193,9 @@ class Authenticator:
         return is_current and self.now() < session.ends_at and session.id not in self._left
 
     def guest(self, asked: Guest) -> str:
-        """Who has come with something that the cluster has made; "" for a stranger."""
+        """Return the rate-limit key of a client with a valid session, login code or alert link, or "" for an anonymous
+        client.
+        """
         key = self.book().key
         for proof in asked.proofs:
             if (session := self._session(proof)) is not None and self._is_open(session):
@@ -195,23 +207,24 @@ class Authenticator:
         return f"link {token_hash(asked.link)}" if is_ours else ""
 
     def invite(self, user: str, scope: Scope, by: str) -> str:
-        """The code of a link for `user`, which `by` has asked for."""
+        """Return the code of a new login link for `user`, requested by `by`."""
         self.book()
         return self._codes.make(user, scope, self.now(), by)
 
     def look(self, code: str) -> None:
-        """Check the code of a login link without using it up. Raises Refused for one that opens nothing."""
+        """Check the code of a login link without consuming it. Raises Refused if it is not valid."""
         self.book()
         if len(code) > CODE_CHARACTERS_MAX or self._codes.look(code, self.now()) is None:
             raise self._void(code)
 
     def enter(self, code: str) -> Entered:
-        """Use up the code of a login link, and begin a session. Raises Refused."""
+        """Consume the code of a login link, and start a session. Raises Refused."""
         self.look(code)
         invited = self._codes.spend(code, self.now())
         assert invited is not None
         now = self.now()
-        began_at = max(now, self.book().closed.get(invited.user, 0) + 1)  # who was let in again in the same second
+        # For a user who logs in again in the second in which their sessions were closed.
+        began_at = max(now, self.book().closed.get(invited.user, 0) + 1)
         return self._begin(
             Session(
                 id=secrets.token_hex(16),
@@ -228,7 +241,7 @@ class Authenticator:
         return Refused("old-link", say("entry.void-link"))
 
     def duty(self, link: str) -> Duty:
-        """What an alert was about that has this link. Raises Refused."""
+        """Verify the signed link of an alert, and return what the alert was about. Raises Refused."""
         found = signed.read(link, Duty, self.book().key, DUTY)
         if found is None:
             raise Refused("forged-link", say("entry.forged-link"))
@@ -237,7 +250,7 @@ class Authenticator:
         return found
 
     def begin_duty(self, link: str, incident: str) -> Entered:
-        """Begin a session for somebody who may see one incident. Raises Refused."""
+        """Start a session that may see only one incident, for the holder of an alert link. Raises Refused."""
         duty = self.duty(link)
         return self._begin(
             Session(
@@ -252,6 +265,7 @@ class Authenticator:
         )
 
     def leave(self, proof: str) -> None:
+        """Log out: revoke the session in `proof`."""
         session = self._session(proof)
         if session is not None and self._is_open(session):
             self._left.add(session.id, session.ends_at, self.now())
@@ -264,7 +278,9 @@ class Authenticator:
         return Entered(cookie=sessions.signed(session, self.key, place), seconds=session.ends_at - self.now())
 
     def _place(self) -> str | None:
-        """The listening socket to which sessions belong, or "" for any; None: there is none at present."""
+        """Return the id of the listening socket that sessions are bound to, "" if they are not bound, or None if there
+        is no socket now.
+        """
         return (place_of(self._where.run) or None) if self._is_plain else ""
 
     @property
@@ -275,7 +291,9 @@ class Authenticator:
         return self._key
 
     def book(self) -> Book:
-        """The console's book of keys and access, as it is at this moment; one that cannot be read lets nobody in."""
+        """Return the console's current registry of keys, tokens and revocations. If it cannot be read, an empty one
+        admits nobody.
+        """
         path = self._where.console / BOOK
         try:
             facts = os.stat(path)
@@ -285,7 +303,7 @@ class Authenticator:
                 for user in self._book.closed.keys() - {
                     user for user, at in former.closed.items() if at == self._book.closed.get(user)
                 }:
-                    self._codes.close(user)  # links that were printed before
+                    self._codes.close(user)  # Invalidates the login links that were issued earlier.
         except (OSError, msgspec.MsgspecError):
             self._book, self._mark = Book(), (0, 0)
         return self._book

@@ -1,6 +1,7 @@
-"""`quorate console open` asks here for a link. Root may ask for everybody, members of haclient for themselves.
+"""The socket on which `quorate console open` requests a login link.
 
-One question and one answer for a connection, as frames (`frames`). Each user has places of his own: who holds his open keeps
+Root may request one for any user, and members of haclient only for themselves. Each connection carries one request and
+one reply, as frames (`frames`). Each user has their own connection quota, so a user who keeps connections open locks
 nobody else out.
 """
 
@@ -37,6 +38,8 @@ RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
 class LoginSocket:
+    """Issues login links to local users, who are identified by the peer credentials of their connection."""
+
     def __init__(self, judge: Authenticator, chosen: Settings, where: Places) -> None:
         self._judge, self._chosen, self._where = judge, chosen, where
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(LOGIN.limits[CONNECTIONS])
@@ -55,7 +58,7 @@ class LoginSocket:
                 writer.write(frame(answer))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
-            pass  # who asked is gone, too slow, or of another version
+            pass  # The client disconnected, is too slow, or is of another release.
         finally:
             self._connections.remove(writer)
             with contextlib.suppress(OSError):
@@ -85,7 +88,10 @@ class LoginSocket:
         return Opened(url=url, user=user, fingerprint=fingerprint, authority=authority)
 
     def _place(self) -> tuple[str, str, str]:
-        """The beginning of the link, and both fingerprints. Raises OSError and ValueError while there is none."""
+        """Return the console's base URL and the fingerprints of its certificate and of the authority.
+
+        Raises OSError or ValueError if they are not available yet.
+        """
         if self._chosen.console.listen is None:
             raise ValueError("listen is not set under [console] in quorate.toml")
         if not place_of(self._where.run):
@@ -99,7 +105,7 @@ class LoginSocket:
 
 
 def fingerprint(certificate: str) -> str:
-    """SHA-256, as browsers show it. `certificate`: PEM, perhaps with others after it. Raises ValueError."""
+    """Return the SHA-256 fingerprint of the first certificate in a PEM text, as browsers show it. Raises ValueError."""
     begin, _, _ = certificate.partition(ssl.PEM_FOOTER)
     data = ssl.PEM_cert_to_DER_cert(begin[begin.find(ssl.PEM_HEADER) :] + ssl.PEM_FOOTER)
     return hashlib.sha256(data).digest().hex(":").upper()

@@ -1,10 +1,11 @@
-"""Sessions of browsers: signed texts that a cookie carries, so that who judges them knows them after a restart. Also the codes that begin
-sessions, and the list of those that were left.
+"""Browser sessions of the console, the one-time codes that start them, and the list of sessions that were logged out.
 
-A session ends by its time, or because all sessions of its user were closed since it began (`quorate console close`), or
-because somebody has left it in this browser. It belongs to one node: the key that signs it is that node's alone, and only root can read
-it. Without TLS it belongs to the listening socket, too (`host/listening`): while nobody has the port, another program can take it, and
-would be sent the cookie.
+A session is a signed text in a cookie, so it survives a restart of the process that verifies it. It ends when it
+expires, when all sessions of its user are closed (`quorate console close`), or when the user logs out in that browser.
+
+A session is valid on one node only: the signing key is that node's own, and only root can read it. Without TLS, a
+session is also bound to the listening socket (`host/listening`), because another program could take the port while it
+is free and would then receive the cookie.
 """
 
 from __future__ import annotations
@@ -23,13 +24,16 @@ from quorate.model.signed import read as read_signed
 from quorate.model.signed import sign
 from quorate.model.state.console import Scope
 
-KEY = "console-key"  # in the state directory
+KEY = "console-key"  # In the state directory.
 _KEY_CHARACTERS = 64
 
 
 class Session(msgspec.Struct, frozen=True, kw_only=True):
-    """The session of a browser. Times are wall seconds. `id` is random. Who came by the link of an alert is no `user`, sees one `incident`,
-    and may say what becomes of the services of its `node`."""
+    """A browser's session. Times are wall-clock seconds, and `id` is random.
+
+    A session that was started from the link in an alert has no `user`. It sees one `incident`, and may decide what
+    happens to the services of that incident's `node`.
+    """
 
     id: str
     user: str
@@ -39,22 +43,24 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     incident: str = ""
     node: str = ""
     closed_at: int | None = (
-        None  # the user's `Closed.at` when the session began, or 0; None in a session of an earlier release
+        None  # The user's `Closed.at` when the session began, or 0. None in a session from an earlier release.
     )
 
 
 def signed(session: Session, key: str, place: str) -> str:
-    """A session as signed text. `place`: the listening socket to which it belongs; "": any of this node."""
+    """Return a session as signed text. `socket_id` is the listening socket that it is bound to, or "" for any on this
+    node.
+    """
     return sign(session, key, f"session {place}")
 
 
 def read(text: str, key: str, place: str) -> Session | None:
-    """The session in a signed text. None: not signed by this key for this place."""
+    """Return the session in a signed text, or None if it was not signed with this key for this socket."""
     return read_signed(text, Session, key, f"session {place}")
 
 
 def key_in(state: Path) -> str:
-    """This node's key for sessions. It is made when there is none, or none that is whole. Raises OSError."""
+    """Return this node's session key, creating it if it is missing or incomplete. Raises OSError."""
     path = state / KEY
     try:
         found = path.read_text("ascii", "replace").strip()
@@ -67,21 +73,25 @@ def key_in(state: Path) -> str:
     return made
 
 
-# Sessions that somebody has left before their time. They stay ended when the console is started again.
-# Each is a line of a file that was opened with root's rights: its number and when it would end.
+# Sessions that were logged out before they expired stay revoked when the console restarts. Each is one line, with its
+# id and expiry time, in a file that is opened with root privileges.
 
 
 _FEW = 1_000
 
 
 class RevokedSessions:
-    """The sessions that were ended before their time. `path` None: in memory only. `complain` is told why the file cannot be used."""
+    """The sessions that were revoked before they expired.
+
+    If `path` is None they are kept only in memory. `report_error` is called with the reason when the file cannot be
+    used.
+    """
 
     def __init__(self, now: int, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:
         self._ends: dict[str, int] = {}
         self._complain = complain
         self._file = -1
-        self._looked_at = 0  # how many there were when those that are over were forgotten
+        self._looked_at = 0  # How many were left when expired ones were last removed.
         if path is None:
             return
         try:
@@ -117,15 +127,15 @@ class RevokedSessions:
             os.write(self._file, "".join(f"{session} {ends_at}\n" for session, ends_at in sessions.items()).encode())
 
 
-# One-time codes of links: each is good once, for some minutes, in this process. No input or output.
-# Each user who asks for links has places of his own: many links of one make no link of another void.
+# The one-time codes of login links. Each is valid once, for a few minutes, and only in this process. There is no I/O
+# here. Each requester has their own quota, so one user's many links cannot invalidate another user's link.
 
 
-CODES_MAX = 64  # of one who asks
+CODES_MAX = 64  # Per requester.
 
 
 class Invited(msgspec.Struct, frozen=True, kw_only=True):
-    """What a login link grants. `user` may enter; `by`: who has asked for the link."""
+    """What a login link grants. `user` may log in with it, and `by` is the user who requested it."""
 
     user: str
     scope: Scope
@@ -134,14 +144,18 @@ class Invited(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Codes:
-    """The codes of login links, by their hash. Used ones are remembered until their time is over, to say so."""
+    """The codes of login links, stored by hash. Used codes are remembered until they expire, so that the error can say
+    so.
+    """
 
     def __init__(self) -> None:
         self._open: dict[str, Invited] = {}
         self._used: dict[str, Invited] = {}
 
     def make(self, user: str, scope: Scope, now: int, by: str) -> str:
-        """Make a code for a link. Beyond `CODES_MAX` the oldest code of whoever asks becomes void."""
+        """Create the code for a login link. If the requester `by` already has `CODES_MAX`, their oldest one becomes
+        invalid.
+        """
         self._forget(now)
         _make_room(self._open, by)
         code = secrets.token_urlsafe(24)
@@ -164,6 +178,7 @@ class Codes:
         return invited
 
     def close(self, user: str) -> None:
+        """Invalidate all unused codes for `user`."""
         self._open = {digest: each for digest, each in self._open.items() if each.user != user}
 
     def _forget(self, now: int) -> None:

@@ -1,4 +1,9 @@
-"""What the campaigns of acts share (`--daily`, `--life`, `--services`, `--store`, `--storage`): options, planted bugs, many seeds."""
+"""What the scenario campaigns share (`--daily`, `--life`, `--services`, `--store`, `--storage`): options, mutants and
+running seeds.
+
+A campaign runs many seeds, each of which draws a sequence of scenarios ("acts" in options and output). A mutant is a
+bug that is patched in on purpose, to test that the checkers catch it.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +18,23 @@ from typing import Any, Protocol, TypeVar
 
 import msgspec
 
-SHARE = 4  # seeds that a process takes at once
+SHARE = 4  # How many seeds a process takes at once.
 Plant = Callable[[], list[Any]]
 
 
 class Bug(msgspec.Struct, frozen=True, kw_only=True):
-    """A planted one. `plant` returns the patches; it shows soon in `acts`, with `pieces` in the configuration."""
+    """A mutant: a bug that is patched in on purpose."""
 
-    text: str
-    plant: Plant
-    acts: tuple[str, ...] = ()
-    pieces: tuple[str, ...] = ()
+    text: str  # Its description.
+    plant: Plant  # Returns the patches.
+    acts: tuple[str, ...] = ()  # The scenarios that expose it quickly.
+    pieces: tuple[str, ...] = ()  # The parts that the configuration needs for that.
 
 
 def register(bugs: dict[str, Bug], text: str, acts: str = "", pieces: str = "") -> Callable[[Plant], Plant]:
-    """A decorator that adds a bug to `bugs`, under the name of its function. `acts` and `pieces` are words with spaces between them."""
+    """Return a decorator that adds a mutant to `bugs` under the name of its function. `acts` and `pieces` are
+    space-separated names.
+    """
 
     def add(plant: Plant) -> Plant:
         bugs[plant.__name__.replace("_", "-")] = Bug(
@@ -39,14 +46,14 @@ def register(bugs: dict[str, Bug], text: str, acts: str = "", pieces: str = "") 
 
 
 class Outcome(Protocol):
-    """What came of one seed. `violation` is "" if no rule was broken."""
+    """The result of one seed. `violation` is "" if no invariant was violated."""
 
     seed: int
     violation: str
 
 
 class ActsOutcome(Outcome, Protocol):
-    """What came of one seed of a campaign of acts."""
+    """The result of one seed of a scenario campaign."""
 
     virtual_s: float
     digest: int
@@ -59,7 +66,7 @@ SomeOutcome = TypeVar("SomeOutcome", bound=Outcome)
 
 @contextlib.contextmanager
 def planted(bug: Bug | None) -> Iterator[None]:
-    """Keeps the bug in the code, if there is one."""
+    """Apply the mutant's patches, if there is a mutant, while the block runs."""
     with contextlib.ExitStack() as patches:
         for patch in bug.plant() if bug is not None else ():
             patches.enter_context(patch)
@@ -69,7 +76,7 @@ def planted(bug: Bug | None) -> Iterator[None]:
 def outcomes(
     run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, share: int = SHARE
 ) -> Iterator[SomeOutcome]:
-    """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
+    """Run the seeds in `jobs` processes, and yield their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
         return
@@ -80,7 +87,10 @@ def outcomes(
 def first_caught(
     run_seed: Callable[..., SomeOutcome], bug: Bug, seeds: Sequence[int], jobs: int = 1
 ) -> SomeOutcome | None:
-    """The first seed that has a violation with the bug and none without it. `run_seed` takes a seed, `kinds` and `bug`."""
+    """Return the outcome of the first seed that has a violation with the mutant and none without it.
+
+    `run_seed` takes a seed, `kinds` and `bug`.
+    """
     for outcome in outcomes(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
         if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
             return outcome
@@ -94,7 +104,11 @@ def run_campaign(
     run_seed: Callable[..., SomeOutcome],
     told: Callable[[Iterable[SomeOutcome], int, str], int],
 ) -> int:
-    """Does what the options ask for. `told` prints the outcomes with so many lines of trace, and returns the exit code."""
+    """Run the campaign that the options ask for, and return the exit code.
+
+    `print_outcomes` takes the outcomes, the number of trace lines and the replay options, prints a report and returns
+    the exit code.
+    """
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:
         return caught(bugs, seeds, lambda bug: first_caught(run_seed, bug, seeds, options.jobs))
@@ -105,12 +119,12 @@ def run_campaign(
 
 
 def digest_with(digest: int, seed: int, of_seed: int) -> int:
-    """The digest of a campaign with one more seed. The order of the seeds does not matter."""
+    """Return a campaign's digest with one more seed added. The order of the seeds does not matter."""
     return digest ^ ((of_seed * 2_654_435_761 + seed) & 0xFFFFFFFF)
 
 
 class Totals:
-    """The sums over the seeds of a campaign of acts. `violations` counts them by their codes."""
+    """The totals over the seeds of a scenario campaign. `violations` counts the violations by code."""
 
     def __init__(self) -> None:
         self.seeds = self.digest = 0
@@ -120,7 +134,9 @@ class Totals:
         self.bad_seeds: list[int] = []
 
     def add(self, outcome: ActsOutcome) -> bool:
-        """Count a seed. Returns whether it has the first violation of its kind: that one is printed with its trace."""
+        """Count a seed. Return whether it has the first violation of its kind, which is the one that is printed with
+        its trace.
+        """
         self.seeds += 1
         self.virtual_s += outcome.virtual_s
         self.acts.update(outcome.acts)
@@ -141,7 +157,7 @@ def counted(counts: Counter[str]) -> str:
 
 
 def print_violation(outcome: ActsOutcome, lines: int, options: str, about: str = "") -> None:
-    """Print the last `lines` of the trace, the violation, and the command that repeats it."""
+    """Print the last `lines` lines of the trace, the violation, and the command that replays it."""
     for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
     print(f"seed {outcome.seed}{about}: VIOLATION {outcome.violation}")
@@ -149,7 +165,7 @@ def print_violation(outcome: ActsOutcome, lines: int, options: str, about: str =
 
 
 def replay_options(options: argparse.Namespace) -> str:
-    """The options that a replay must have, too."""
+    """Return the command-line options that a replay must repeat."""
     return (f" --acts {options.acts}" if options.acts else "") + (
         f" --mutant {options.mutant}" if options.mutant else ""
     )
@@ -158,7 +174,7 @@ def replay_options(options: argparse.Namespace) -> str:
 def asked_for(
     arguments: Sequence[str], command: str, description: str, acts: Collection[str], bugs: Collection[str]
 ) -> tuple[argparse.Namespace, tuple[str, ...]]:
-    """The options of a campaign, and the acts that were chosen."""
+    """Parse a campaign's command line. Return the options and the names of the selected scenarios."""
     parser = argparse.ArgumentParser(prog=f"quorate simulate {command}", description=description)
     parser.add_argument("--seeds", type=int, default=100, metavar="N", help="how many seeds (default 100)")
     parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default 1)")
@@ -184,7 +200,10 @@ def asked_for(
 
 
 def caught(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], Outcome | None]) -> int:
-    """Plant each bug in turn. `hunt` gives the outcome of the first seed that shows it, or None."""
+    """Try each mutant in turn, and return exit code 1 if any escapes.
+
+    `hunt` returns the outcome of the first seed that exposes a mutant, or None.
+    """
     escaped = 0
     for name, bug in bugs.items():
         found = hunt(bug)

@@ -1,10 +1,10 @@
-"""The engines that a simulated cluster can have, and what it needs of them.
+"""The group communication engines that a simulated cluster can use, and the interface that it needs from them.
 
 | Engine | What runs |
 |---|---|
 | `heartbeat.HeartbeatEngines` | quorate's own engine, with every packet |
-| `corosync_node.CorosyncEngines` | quorate's client of Corosync, on a model of Corosync |
-| `views_node.ViewsEngines` | a fast model that only gives views and one order of messages |
+| `corosync_node.CorosyncEngines` | quorate's Corosync client, on a model of Corosync |
+| `views_node.ViewsEngines` | a fast model that only delivers views (memberships) and totally ordered messages |
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ class Engine(Protocol):
     """The engines of all nodes of one cluster."""
 
     def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
-        """Makes a node with this engine, and attaches it to the network."""
+        """Create a node with this engine, and attach it to the network."""
 
     def wires_changed(self) -> None:
-        """Takes note that links were cut or mended."""
+        """React to links that were cut or restored."""
 
 
 MakeEngine = Callable[[World, Network, ManagerConfiguration], Engine]
@@ -34,5 +34,5 @@ MakeEngine = Callable[[World, Network, ManagerConfiguration], Engine]
 
 
 def no_packets(link: str, source: int, datagram: object) -> None:
-    """The receiver of a node whose engine only looks at the cuts of the network."""
+    """Fail if a packet arrives. This is the receiver for a node whose engine only inspects the network's cuts."""
     raise AssertionError("this engine sends no packets")

@@ -1,13 +1,19 @@
-"""Corosync as a client sees it, in virtual time: rings, closed process groups, quorum, with all that makes them awkward.
+"""A model of Corosync as its clients see it, in virtual time: rings, closed process groups (CPG) and quorum, with their
+awkward cases.
 
-Modelled: a ring forms a token after a loss and sooner after a gain; nodes that go together from ring to ring deliver the
-same rest of the old one, others do not; what was queued may be sent in the new ring before the group is told of it, and
-is not delivered where the sender is unknown; a node that was frozen misses what the others did and comes back either
-through a ring of its own or directly; the group's changes come stepwise, in another order at each node; quorum's callback
-comes on a stream of its own, early or late; a multicast is queued or refused with "try again".
+These behaviors are modeled:
 
-Who is in a ring follows from the simulated network's cuts alone: Corosync repairs loss and order itself. Where every link
-loses much, a ring is now and then formed anew with the same members.
+* A new ring forms one token timeout after a node is lost, and sooner after one is gained.
+* Nodes that move together from one ring to the next deliver the same remainder of the old ring. Other nodes do not.
+* A queued message may be sent in the new ring before the group is notified of that ring. It is not delivered where its
+  sender is unknown.
+* A frozen node misses what the others did, and returns either through a ring of its own or directly.
+* Group membership changes arrive stepwise, in a different order on each node.
+* The quorum callback arrives on a separate stream, early or late.
+* A multicast is either queued or refused with "try again".
+
+Ring membership depends only on the cuts in the simulated network, because Corosync repairs loss and reordering itself.
+If every link has high loss, a ring occasionally re-forms with the same members.
 """
 
 from __future__ import annotations
@@ -22,15 +28,15 @@ from quorate.model.ids import MILLISECOND
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
-_LATE_NS = 300 * MILLISECOND
+_LATE_NS = 300 * MILLISECOND  # The longest delay of a late quorum callback.
 _REFUSED = 0.1
 _QUEUE_MAX = 50
-_LOSS_THAT_TELLS = 0.1  # on every link: then a token is lost now and then
-_REFORMS = 0.02  # times the loss: chance of that at each look
+_LOSS_THAT_TELLS = 0.1  # With this much loss on every link, the token is occasionally lost.
+_REFORMS = 0.02  # Multiplied by the loss rate, this is the chance of a lost token at each scan.
 
 
 class Host(Protocol):
-    """A node as its Corosync sees it: whether it has the processor, and the engine that is its client."""
+    """A node as its Corosync sees it: whether Corosync gets CPU time, and the engine that is its client."""
 
     @property
     def id(self) -> int: ...
@@ -38,7 +44,7 @@ class Host(Protocol):
     def corosync_runs(self) -> bool: ...
     @property
     def engine_run(self) -> int:
-        """Another number for each run of the engine's process; 0 while there is none."""
+        """A number that differs for each run of the engine process, or 0 while there is none."""
         ...
 
     def heard(self, event: interface.Event, client: int) -> None: ...
@@ -46,7 +52,9 @@ class Host(Protocol):
 
 
 class _Entry(msgspec.Struct, frozen=True):
-    """One entry in the order of a ring. `kind`: "data", "join", "leave", or "sync" (the end of Corosync's own synchronisation)."""
+    """One entry in a ring's total order. `kind` is "data", "join", "leave", or "sync" (the end of Corosync's own
+    synchronization).
+    """
 
     kind: str
     sender: int = 0
@@ -55,7 +63,7 @@ class _Entry(msgspec.Struct, frozen=True):
 
 
 class _RingLog(msgspec.Struct):
-    """A ring and the one order of what was sent in it."""
+    """A ring, and the total order of what was sent in it."""
 
     id: interface.Ring
     members: tuple[int, ...]
@@ -64,7 +72,7 @@ class _RingLog(msgspec.Struct):
 
 
 class _Daemon:
-    """One node's Corosync. `known`: who is in the group, as it knows."""
+    """The Corosync of one node. `known` is the group's membership as this node knows it."""
 
     def __init__(self, node: int) -> None:
         self.node = node
@@ -76,27 +84,29 @@ class _Daemon:
         self.ring: _RingLog | None = None
         self.position = 0
         self.known: tuple[int, ...] = ()
-        self.together: tuple[int, ...] = ()  # came along through all rings since the last synchronisation
+        # The nodes that were in every ring with this one since the last synchronization.
+        self.together: tuple[int, ...] = ()
         self.queue: deque[_Entry] = deque()
-        self.client = 0  # number of the open handle; 0: none
+        self.client = 0  # The number of the open handle, or 0 for none.
         self.client_is_in = False
         self.has_seen_all = False
 
 
 class SimulatedCorosync:
-    """All daemons of a cluster."""
+    """The Corosync daemons of all nodes of a cluster."""
 
     def __init__(self, world: World, network: Network, token_ns: int, two_node: bool = False) -> None:
         self.world = world
         self.network = network
         self.token_ns = token_ns
-        self._two_node = two_node  # as votequorum's option: one is enough, once it has seen the other
+        self._two_node = two_node  # Like votequorum's option: one node is quorate once it has seen the other.
         self._vetoes = False
         self._vetoes_since = 0
         self._random = world.stream("corosync")
         self._nodes: dict[int, Host] = {}
         self._daemons: dict[int, _Daemon] = {}
-        self._wanted: dict[tuple[int, ...], int] = {}  # a component that should be a ring -> since
+        # A connected component that should become a ring -> since when.
+        self._wanted: dict[tuple[int, ...], int] = {}
         self._departed: tuple[int, ...] = ()
         world.after(token_ns // 20, self._scan)
 
@@ -115,13 +125,13 @@ class SimulatedCorosync:
             self._departed += (node,)
 
     def attached(self, node: int) -> None:
-        """An engine has come to a Corosync that runs: quorum tells it of the present ring."""
+        """Send the current quorum state to an engine that has connected to a running Corosync."""
         daemon = self._daemons[node]
         if daemon.ring is not None:
             self._tell_quorum(daemon, daemon.ring)
 
     def abandoned(self, node: int) -> None:
-        """The engine's process ended; Corosync sees its sockets close."""
+        """Handle the exit of the engine process, which Corosync notices because its sockets close."""
         daemon = self._daemons[node]
         if daemon.ring is not None and daemon.client:
             self.leave(node)
@@ -150,7 +160,9 @@ class SimulatedCorosync:
         self.world.after(self._random.randint(50_000, MILLISECOND), lambda: self._send(daemon))
 
     def _send(self, daemon: _Daemon) -> None:
-        """The token comes by: what waits enters the order. During synchronisation only what was queued before it."""
+        """Handle the token's arrival by appending a queued entry to the order. During synchronization, only data queued
+        earlier may be sent.
+        """
         if not daemon.queue or daemon.ring is None or not self._runs(daemon.node):
             return
         if daemon.ring.is_synced or (daemon.queue[0].kind == "data" and self._random.random() < 0.5):
@@ -198,7 +210,7 @@ class SimulatedCorosync:
                 self._synced(daemon, ring, entry.joined)
 
     def _synced(self, daemon: _Daemon, ring: _RingLog, joined: tuple[int, ...]) -> None:
-        """The group's changes, stepwise, then the ring."""
+        """Deliver the group's membership changes step by step, and then the new ring."""
         left = tuple(node for node in daemon.known if node not in daemon.together)
         if left:
             daemon.known = tuple(node for node in daemon.known if node not in left)
@@ -216,7 +228,7 @@ class SimulatedCorosync:
             self._nodes[daemon.node].heard(event, daemon.client)
 
     def _scan(self) -> None:
-        """Who hears whom now; what has been so for long enough becomes a ring."""
+        """Compute the connected components, and form a ring from each that has been stable for long enough."""
         self.world.after(self.token_ns // 20, self._scan)
         components = self._components()
         wanted: dict[tuple[int, ...], int] = {}
@@ -225,7 +237,7 @@ class SimulatedCorosync:
             ring = next(iter(rings.values()))
             if len(rings) == 1 and ring is not None and ring.members == component:
                 for node in component:
-                    self._pump(self._daemons[node], ring, len(ring.entries))  # after a short freeze
+                    self._pump(self._daemons[node], ring, len(ring.entries))  # Catch up after a short freeze.
                     self._send(self._daemons[node])
                 if self._loses_the_token() and len(component) > 1:
                     self._form(component)
@@ -245,7 +257,7 @@ class SimulatedCorosync:
         return loss >= _LOSS_THAT_TELLS and self._random.random() < loss * _REFORMS
 
     def _perhaps_alone(self, component: tuple[int, ...]) -> None:
-        """Who wakes and finds its ring gone may first be a ring of its own."""
+        """Sometimes let a node that wakes up and finds its ring gone first form a ring of its own."""
         for node in component:
             ring = self._daemons[node].ring
             if ring is None or len(ring.members) == 1:
@@ -289,11 +301,13 @@ class SimulatedCorosync:
         self.world.after(self._random.randint(1, 30) * MILLISECOND, lambda: self._finish(ring))
 
     def _close(self, former: _RingLog, together: list[_Daemon]) -> None:
-        """Who goes on together delivers the same of the old ring: all that one of them has."""
+        """Finish an old ring. The nodes that continue together deliver the same entries: at least all that any of them
+        has.
+        """
         nodes = tuple(daemon.node for daemon in together)
         held = max(daemon.position for daemon in together)
         own = [index + 1 for index, entry in enumerate(former.entries) if entry.sender in nodes]
-        delivers_own = self._random.random() < 0.5  # behind a gap it may not
+        delivers_own = self._random.random() < 0.5  # Behind a gap, a node may not deliver its own entries.
         upto = max([held, *own[-1:]]) if delivers_own else held
         upto = self._random.randint(upto, len(former.entries)) if delivers_own else upto
         for daemon in together:
@@ -301,10 +315,10 @@ class SimulatedCorosync:
             daemon.together = tuple(node for node in nodes if node in (daemon.together or nodes))
 
     def _finish(self, ring: _RingLog) -> None:
-        """Corosync's services have synchronised: one place in the order for all."""
+        """Complete the synchronization of Corosync's services, which has the same position in the order on all nodes."""
         daemons = [self._daemons[node] for node in ring.members]
         if any(daemon.ring is not ring for daemon in daemons):
-            return  # changed again before that
+            return  # The ring has changed again in the meantime.
         if not all(self._runs(daemon.node) for daemon in daemons):
             self.world.after(5 * MILLISECOND, lambda: self._finish(ring))
             return
@@ -316,7 +330,7 @@ class SimulatedCorosync:
                 self._send(daemon)
 
     def veto(self, vetoes: bool) -> None:
-        """A quorum device takes its vote back, or gives it: the same rings are judged anew."""
+        """Make a quorum device withdraw or give its vote. The quorum of the existing rings is then evaluated again."""
         if vetoes and not self._vetoes:
             self._vetoes_since = self.world.now
         self._vetoes = vetoes
@@ -330,7 +344,8 @@ class SimulatedCorosync:
     def _tell_quorum(self, daemon: _Daemon, ring: _RingLog) -> None:
         late = self._random.random() < 0.2
         arrival = self.world.now + self._random.randint(0, _LATE_NS if late else 40 * MILLISECOND)
-        daemon.quorum_told_at = max(arrival, daemon.quorum_told_at + 1)  # one connection: never past an earlier word
+        # They share one connection, so an event never overtakes an earlier one.
+        daemon.quorum_told_at = max(arrival, daemon.quorum_told_at + 1)
         daemon.has_seen_all |= len(ring.members) == len(self._nodes)
         quorate = 2 * len(ring.members) > len(self._nodes) or (self._two_node and daemon.has_seen_all)
         event = interface.QuorumChanged(ring=ring.id, nodes=ring.members, quorate=quorate and not self._vetoes)

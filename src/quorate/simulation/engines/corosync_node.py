@@ -1,9 +1,12 @@
-"""A whole node whose group layer is Corosync: `SimulatedNode` with another engine process, and Corosync beside it.
+"""A simulated node that uses Corosync for group communication: a `SimulatedNode` with a different engine process, and
+Corosync next to it.
 
-Decided here: nothing about the cluster. Three processes instead of two: Corosync (the model in `corosync`), the engine
-that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager. Each can be killed or
-stopped alone: an engine that stands still is fed by Corosync when it wakes; a Corosync that stands still holds up its
-engine at the next call; one that is killed is started again by the supervisor and found anew.
+This module makes no cluster decisions. The node has three processes instead of two: Corosync (the model in `corosync`),
+the engine that is its client (`CorosyncGroup`, driven as `host/engine/corosync` does), and the manager.
+
+Each can be killed or stopped separately. A stopped engine receives Corosync's events when it resumes. A stopped
+Corosync blocks the engine at its next call. A killed Corosync is restarted by the supervisor, and the engine connects
+to it again.
 """
 
 from __future__ import annotations
@@ -25,13 +28,13 @@ from quorate.simulation.world import World
 from . import no_packets
 from .corosync import SimulatedCorosync
 
-_FIND_NS = 50 * MILLISECOND
-_TOUCH_NS = 500 * MILLISECOND  # so often the engine asks Corosync something and waits for the answer
+_FIND_NS = 50 * MILLISECOND  # How often the engine tries to connect to Corosync.
+_TOUCH_NS = 500 * MILLISECOND  # How often the engine calls Corosync and waits for the answer.
 _RESTART_NS = 300 * MILLISECOND
 
 
 class CorosyncEngines(SimulatedCorosync):
-    """The model of Corosync as the engine of a cluster."""
+    """The Corosync model as the engine of a simulated cluster."""
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, (settings.file or settings).token_ms * MILLISECOND, settings.two_node)
@@ -41,7 +44,7 @@ class CorosyncEngines(SimulatedCorosync):
         return CorosyncSimulatedNode(machine, around, settings, self)
 
     def wires_changed(self) -> None:
-        """Does nothing: the model looks at the network by itself."""
+        """Do nothing, because the model polls the network itself."""
 
 
 class CorosyncSimulatedNode(SimulatedNode):
@@ -63,7 +66,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         self._found = False
         self._stopped_at = 0
         self._join: group.Join | None = None
-        self._started_in = 0  # the boot in which an engine has run already
+        self._started_in = 0  # The last boot in which an engine has run.
         corosync.add(self)
 
     @property
@@ -103,7 +106,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         self._corosync.ended(self.id, orderly=False)
 
     def kill_corosync(self) -> None:
-        """kill -9: the engine finds its handles dead; the supervisor starts Corosync again."""
+        """Kill Corosync with SIGKILL. The engine finds its handles dead, and the supervisor restarts Corosync."""
         if not self.corosync_process.alive:
             return
         self._end(self.corosync_process)
@@ -124,7 +127,7 @@ class CorosyncSimulatedNode(SimulatedNode):
             self.around.world.after(touch, lambda: self._wait_for_corosync(run))
 
     def _wait_for_corosync(self, run: int) -> None:
-        """A call of the engine's that Corosync does not answer while it stands still."""
+        """Block the engine in a call to Corosync for as long as Corosync is stopped."""
         corosync = self.corosync_process
         if corosync.run == run and not self.corosync_runs and self.engine_process.alive:
             now = self.around.world.now
@@ -152,7 +155,7 @@ class CorosyncSimulatedNode(SimulatedNode):
                 self.around.world.after(self.around.between(20, 500) * MILLISECOND, lambda: self._leave_ring(run))
 
     def _leave_ring(self, run: int) -> None:
-        """Corosync takes its leave after its last client."""
+        """Shut Corosync down cleanly, after its last client has exited."""
         if self.corosync_process.run == run:
             self._end(self.corosync_process)
             self._corosync.ended(self.id, orderly=True)
@@ -172,7 +175,8 @@ class CorosyncSimulatedNode(SimulatedNode):
     def _start_engine(self) -> None:
         self._incarnations += 1
         super()._start_engine()
-        first_number = self.wall if self._started_in == self.machine.boot else 0  # a restart: above the former run's
+        # After a restart, start above the previous run's numbers.
+        first_number = self.wall if self._started_in == self.machine.boot else 0
         self._started_in = self.machine.boot
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)
         self._look_for_corosync(self.engine_process.run)
@@ -233,7 +237,9 @@ class CorosyncSimulatedNode(SimulatedNode):
                 self.around.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
 
     def _tell_manager(self, event: group.EngineEvent) -> None:
-        """Gives an event to the manager. If the engine has lost everything, the manager joins again, as its real socket does."""
+        """Deliver an event to the manager. If the engine has lost its state, the manager rejoins, as its real socket
+        does.
+        """
         self.hears(event)
         if isinstance(event, group.EngineGone) and self._join is not None:
             self._to_engine(engine_ev.ManagerRequest(request=self._join))
@@ -247,9 +253,9 @@ class CorosyncSimulatedNode(SimulatedNode):
         super()._manager_effect(effect)
 
     def _multicast(self, data: bytes, events: deque[interface.Event]) -> None:
-        """Queued, refused, or (while Corosync stands still) not answered until it wakes."""
+        """Multicast through Corosync. The call is accepted or refused, or blocks until a stopped Corosync resumes."""
         if not self._found or not self.corosync_process.alive:
-            return  # the handle is dead: the engine will be told
+            return  # The handle is dead, and the engine will be notified of that.
         if self.corosync_runs:
             events.append(interface.Sent(accepted=self._corosync.multicast(self.id, data)))
             return
@@ -265,7 +271,7 @@ class CorosyncSimulatedNode(SimulatedNode):
 
 
 def _translated(event: engine_ev.Event) -> interface.Event | None:
-    """What the node's driver tells the embedded engine, in the words of this one."""
+    """Convert an event for the built-in engine into the equivalent event for the Corosync engine."""
     match event:
         case engine_ev.ManagerRequest(request=request):
             return interface.ManagerRequest(request=request)
@@ -276,4 +282,4 @@ def _translated(event: engine_ev.Event) -> interface.Event | None:
         case engine_ev.TimerFired(name=name):
             return interface.TimerFired(name=name)
         case _:
-            return None  # its start and end are those of its process
+            return None  # This engine starts and stops with its process.

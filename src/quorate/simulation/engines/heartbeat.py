@@ -1,4 +1,6 @@
-"""Nodes with quorate's own engine. The real `HeartbeatEngine` runs on each, and every packet travels through the simulated network."""
+"""Simulated nodes with quorate's own engine. Each runs the real `HeartbeatEngine`, and every packet crosses the
+simulated network.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +26,10 @@ HEADER_BYTES = 24
 
 
 class CalmConfiguration(EngineConfiguration, frozen=True):
-    """Four beats in a token instead of ten: a third of a run's cost is beats. The group layer's own simulation has them all, and so has
-    a token that adapts."""
+    """Sends four heartbeats per token timeout instead of ten, because heartbeats are a third of the cost of a run.
+
+    The group layer's own simulation uses the full rate, and so does an adaptive token.
+    """
 
     @property
     def beat_ns(self) -> int:
@@ -37,7 +41,9 @@ class CalmConfiguration(EngineConfiguration, frozen=True):
 
 
 class Datagram:
-    """What travels: the header, and the packet as bytes. Receivers share one decoded packet, which nobody can change."""
+    """A packet on the wire: the header and the encoded payload. All receivers share one decoded packet, which is
+    immutable.
+    """
 
     __slots__ = ("_packet", "data", "incarnation", "sequence")
 
@@ -80,7 +86,7 @@ class HeartbeatEngines:
         return node
 
     def wires_changed(self) -> None:
-        """Does nothing: the engines notice it by their packets."""
+        """Do nothing, because the engines notice changes through their packets."""
 
     def send(self, sender: HeartbeatNode, effect: engine_fx.SendPacket) -> None:
         self._sequence += 1
@@ -165,9 +171,9 @@ class HeartbeatNode(SimulatedNode):
         self._guarded(self.engine_process, run)
 
     def receive(self, event: engine_ev.PacketReceived) -> None:
-        """A packet from the wire (authenticated)."""
+        """Accept an authenticated packet from the network."""
         if self.engine_process.stopped_until > self.around.world.now and len(self.engine_process.backlog) > 2_000:
-            return  # the socket's buffer is full
+            return  # The socket buffer is full.
         self._to_engine(event)
 
     def _engine_effects(self, effects: list[engine_fx.Effect]) -> None:
@@ -195,8 +201,11 @@ class HeartbeatNode(SimulatedNode):
                     pass
 
     def _hears(self, event: group.EngineEvent, run: int) -> None:
-        """The manager's end of the socket: what was for a former manager is gone with it; an engine that says that it has
-        lost everything is joined again."""
+        """Model the manager's end of the socket.
+
+        Events for an earlier manager process are dropped. If the engine reports that it has lost its state, the manager
+        rejoins.
+        """
         if self.manager_process.run != run:
             return
         self.hears(event)

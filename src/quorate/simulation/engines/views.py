@@ -1,9 +1,13 @@
-"""The group layer as its contract has it, and nothing below: views and one order of messages, given directly.
+"""A fast model of the group layer that implements only its contract: views (agreed memberships) and totally ordered
+messages.
 
-The engines have simulations of their own (`group`, `corosync`), in which heartbeats travel one by one; most of the cost of a
-whole cluster is those. Here who is in a view follows from the network's cuts and from which engines run. Kept of the real ones:
-a loss is noticed after the token, a return sooner; those who go together from view to view have delivered the same; what the
-others have not heard is sent again; each node hears the next message at a moment of its own.
+The real engines have their own simulations (`group`, `corosync`), in which every heartbeat is sent; those make up most
+of the cost of simulating a cluster. Here a view follows directly from the network's cuts and from which engines are
+running.
+
+The model keeps these properties of the real engines. A loss is noticed after the token timeout, and a return sooner.
+Nodes that move together from one view to the next have delivered the same messages. A message that the others have not
+received is sent again. Each node receives each message at a different time.
 """
 
 from __future__ import annotations
@@ -22,10 +26,11 @@ from quorate.model.settings.agreed import Agreed
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
-FLOW_NS = (50_000, 600_000)  # from one node into the order, and from there to each
-RETURN_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # to agree on a view with somebody more
-SLEEPER_NS = 100 * MILLISECOND  # a view waits for a member that stands still, as long as it is not given up
-ROOM_BYTES = 4096  # over a slow line
+FLOW_NS = (50_000, 600_000)  # The latency from a node into the total order, and from there to each node.
+RETURN_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # The time to agree on a view with an additional node.
+# How often to retry a view that waits for a stalled member that has not timed out yet.
+SLEEPER_NS = 100 * MILLISECOND
+ROOM_BYTES = 4096  # The flow-control window on a slow link.
 
 
 class Host(Protocol):
@@ -37,7 +42,9 @@ class Host(Protocol):
 
 
 class _Entry(msgspec.Struct, frozen=True):
-    """One entry in the order of a ring. `kind`: "data", "join" or "leave". `run`: of the sender's manager."""
+    """One entry in a ring's total order. `kind` is "data", "join" or "leave". `run` identifies the run of the sender's
+    manager.
+    """
 
     kind: str
     sender: int
@@ -47,7 +54,7 @@ class _Entry(msgspec.Struct, frozen=True):
 
 
 class _Ring(msgspec.Struct):
-    """Nodes that hear each other, and the one order of what is said among them. `managers`: at the end of the order."""
+    """A set of nodes that can all reach each other, and the total order of their messages."""
 
     id: ViewId
     nodes: tuple[int, ...]
@@ -55,13 +62,13 @@ class _Ring(msgspec.Struct):
 
 
 class _Seat:
-    """One node's engine."""
+    """The state of one node's engine."""
 
     def __init__(self, host: Host) -> None:
         self.host = host
-        self.counter = 0  # of the newest view that it has seen
-        self.away_since: int | None = 0  # it does not run, or stands still
-        self.agreed: Agreed | None = None  # by which it works
+        self.counter = 0  # The counter of the newest view that it has seen.
+        self.away_since: int | None = 0  # Since when it has been stopped or stalled, or None while it runs.
+        self.agreed: Agreed | None = None  # The agreed settings that it uses.
         self.runs = False
         self.begin()
 
@@ -69,15 +76,17 @@ class _Seat:
         self.ring: _Ring | None = None
         self.position = 0
         self.minor = 0
-        self.managers: dict[int, int] = {}  # as far as this node has read the order
+        self.managers: dict[int, int] = {}  # Node -> manager run, as of this node's position in the order.
         self.queue: deque[_Entry] = deque()
-        self.manager = 0  # run of the manager that is to be a member; 0: none
-        self.renewers: set[int] = set()  # as in `Conversation`; membership only
+        self.manager = 0  # The run of the manager that wants to be a member, or 0 for none.
+        self.renewers: set[int] = set()  # As in `Conversation`. Never iterated.
         self.is_flowing = self.is_pumping = False
 
 
 class Views:
-    """Every node's engine. `started`, `ended`, `slept`, `woke` and `wires_changed` tell what happens to them."""
+    """The engines of all nodes. The simulation reports events with `on_started`, `on_exited`, `on_stalled`,
+    `on_resumed` and `wires_changed`.
+    """
 
     def __init__(self, world: World, network: Network, token_ns: int) -> None:
         self.world = world
@@ -91,7 +100,7 @@ class Views:
         self._seats[host.id] = _Seat(host)
 
     def started(self, node: int, agreed: Agreed | None = None) -> None:
-        """Takes note that an engine has started. `agreed` are the settings that it finds on its disk."""
+        """Record that an engine has started. `agreed` are the settings that it finds on its disk."""
         seat = self._seats[node]
         seat.begin()
         seat.agreed = agreed
@@ -139,7 +148,7 @@ class Views:
             case group.Join():
                 seat.manager = request.incarnation
                 if any(other.agreed != seat.agreed for other in self._seats.values()):
-                    self._look_after(self._between(RETURN_NS))  # it can be taught now
+                    self._look_after(self._between(RETURN_NS))  # It can now receive newer settings.
                 self._queue(seat, _Entry("join", node, request.incarnation))
             case group.Leave():
                 self.manager_gone(node)
@@ -158,7 +167,9 @@ class Views:
             seat.manager = 0
 
     def crowd(self, node: int, duration: int) -> None:
-        """A slow line: the engine has no room for more of its manager's entries. What it has taken goes on."""
+        """Simulate a slow link: for `duration`, the engine accepts no more entries from its manager. Accepted entries
+        are still delivered.
+        """
         host = self._seats[node].host
         self._crowded_until = max(self._crowded_until, self.world.now + duration)
         host.hears(group.FlowControl(room_bytes=0))
@@ -166,11 +177,13 @@ class Views:
 
     @property
     def is_crowded(self) -> bool:
-        """Some line is slow."""
+        """Whether any link is currently slow."""
         return self.world.now <= self._crowded_until
 
     def renewals(self, node: int, now: int) -> Renewals | None:
-        """Return the renewals that heartbeats would give this node, or None while its engine does not run. `now` is by its own clock."""
+        """Return the lease renewals that heartbeats would give this node, or None while its engine is not running.
+        `now` is by its own clock.
+        """
         seat = self._seats[node]
         ring = seat.ring
         if ring is None or seat.away_since is not None:
@@ -189,7 +202,7 @@ class Views:
         )
 
     def heard(self, node: int) -> tuple[int, bool]:
-        """How much of its view's order this node has heard, and whether there is more for it, or from it."""
+        """Return this node's position in its view's order, and whether it has more to receive or to send."""
         seat = self._seats[node]
         return seat.position, bool(seat.queue) or (seat.ring is not None and seat.position < len(seat.ring.entries))
 
@@ -203,11 +216,11 @@ class Views:
             self.world.after(self._between(FLOW_NS), lambda: self._flow(seat))
 
     def _flow(self, seat: _Seat) -> None:
-        """What waits enters the order, if its coordinator hears this node."""
+        """Append a node's queued entries to the order, if the coordinator can hear the node."""
         seat.is_flowing = False
         ring = seat.ring
         if ring is None or not seat.queue or not self._hears(ring.id.coordinator, seat.host.id):
-            return  # asked again when something changes
+            return  # This is retried when something changes.
         ring.entries.extend(seat.queue)
         seat.queue.clear()
         for member in ring.nodes:
@@ -265,7 +278,7 @@ class Views:
         seat.host.hears(group.ViewChanged(view=view))
 
     def _hears(self, node: int, other: int) -> bool:
-        """Whether something said by `other` arrives at `node` now."""
+        """Return whether a message from `other` would reach `node` now."""
         if self._seats[node].away_since is not None or self._seats[other].away_since is not None:
             return False
         return node == other or not self.network.has_cuts() or self.network.unreachable_since(other, node) is None
@@ -274,7 +287,7 @@ class Views:
         return self.network.has_cuts() and self.network.unreachable_since(source, target) is not None
 
     def _resume(self) -> None:
-        """Wires or engines are back: what was held up goes on."""
+        """Resume sending and delivery after links or engines have come back."""
         for seat in self._seats.values():
             if seat.queue and not seat.is_flowing:
                 seat.is_flowing = True
@@ -286,7 +299,7 @@ class Views:
         self.world.after(delay, self._look)
 
     def _are_apart(self, a: int, b: int) -> bool:
-        """Whether two nodes have been cut apart for longer than the token, in either direction."""
+        """Return whether two nodes have been disconnected, in either direction, for longer than the token timeout."""
         if not self.network.has_cuts():
             return False
         for source, target in ((a, b), (b, a)):
@@ -296,7 +309,7 @@ class Views:
         return False
 
     def _look(self) -> None:
-        """Form the views that the wires and engines allow, where they are others than those that stand."""
+        """Form the views that the current links and engines allow, where they differ from the existing ones."""
         self._teach()
         now = self.world.now
         present = [
@@ -311,13 +324,13 @@ class Views:
             if len(rings) == 1 and ring is not None and ring.nodes == nodes:
                 continue
             if any(self._seats[node].away_since is not None or self._is_cut_off(node, nodes) for node in nodes):
-                if not is_waiting:  # once for all groups, or the checks would double each time
+                if not is_waiting:  # Only once for all groups, or the number of checks would double each time.
                     self._look_after(SLEEPER_NS)
                 is_waiting = True
                 continue
             stayed = tuple(node for node in nodes if self._seats[node].ring is not None)
             if self._has_restarted(nodes) and self._luck.random() < 0.5:
-                for node in stayed:  # the former run of the others is given up first
+                for node in stayed:  # First drop the previous incarnations of the others.
                     for peer in nodes:
                         if peer not in stayed:
                             self._tell_link(self._seats[node], peer, "the peer restarted")
@@ -327,7 +340,7 @@ class Views:
             self._form(nodes)
 
     def _teach(self) -> None:
-        """Who has older settings than somebody whom it hears, in another view, is told of the newer ones."""
+        """Send newer settings to each node that can reach a node in another view that has them."""
         for seat in self._seats.values():
             for other in self._seats.values():
                 theirs, own = other.agreed, seat.agreed
@@ -351,18 +364,22 @@ class Views:
                 seat.host.hears(group.LinkChanged(peer=NodeId(peer), link=link, up=False, cause=cause))
 
     def _has_restarted(self, nodes: tuple[int, ...]) -> bool:
-        """Whether one of them has a new engine, and stands in the view of the others with its former one."""
+        """Return whether one of the nodes has a new engine while its previous one is still in the others' view."""
         known = {node for other in nodes if (ring := self._seats[other].ring) is not None for node in ring.nodes}
         return any(self._seats[node].ring is None and node in known for node in nodes)
 
     def _is_cut_off(self, node: int, nodes: tuple[int, ...]) -> bool:
-        """Whether a node has been cut off for less than the token. Nobody can agree on anything with it, and it is not given up."""
+        """Return whether a node has been cut off for less than the token timeout. No view can form with it, but it is
+        not yet declared lost.
+        """
         return self.network.has_cuts() and any(
             self.network.unreachable_since(node, other) is not None for other in nodes if other != node
         )
 
     def _groups(self, present: list[int]) -> list[tuple[int, ...]]:
-        """Sets of nodes that all hear each other: the greatest first, then those that were together, then the lowest."""
+        """Split the nodes into fully connected sets. Larger sets are preferred, then those that were together, then
+        those with the lowest ids.
+        """
         parts = self._parts(present) if self.network.has_cuts() else None
         if parts is not None:
             return sorted(parts, key=lambda nodes: (-len(nodes), -self._most_of_one_ring(nodes), nodes))
@@ -385,7 +402,9 @@ class Views:
         return found
 
     def _parts(self, present: list[int]) -> list[tuple[int, ...]] | None:
-        """The sides of a clean split, in which nobody hears anybody of another side; None: it is not so simple."""
+        """Return the partitions of a clean split, in which no node reaches another partition, or None if the split is
+        not that simple.
+        """
         heard = {
             node: tuple(other for other in present if other == node or not self._are_apart(node, other))
             for node in present
@@ -401,7 +420,9 @@ class Views:
         return max((rings.count(ring) for ring in rings), default=0)
 
     def _form(self, nodes: tuple[int, ...]) -> None:
-        """A new view. Who comes from the same one has delivered the same of it; what nobody here has heard is said again."""
+        """Form a new view. Nodes from the same old view first deliver the same entries of it, and undelivered entries
+        are sent again.
+        """
         seats = [self._seats[node] for node in nodes]
         together: dict[int, set[int]] = {}
         for seat in seats:
@@ -410,7 +431,7 @@ class Views:
         for seat in seats:
             if seat.ring is not None:
                 self._deliver(seat, seat.ring, self._agreed_end(seat.ring, together[id(seat.ring)]))
-        if not all(seat.runs for seat in seats):  # what it heard has ended it
+        if not all(seat.runs for seat in seats):  # A delivered message has made an engine exit.
             self._look_after(self._between(RETURN_NS))
             return
         managers: dict[int, int] = {}
@@ -436,7 +457,7 @@ class Views:
         self._resume()
 
     def _agreed_end(self, ring: _Ring, together: set[int]) -> int:
-        """How far those who go on together know the order of the former view."""
+        """Return the position up to which the nodes that continue together know the order of the old view."""
         if ring.id.coordinator in together:
             return len(ring.entries)
         return max(self._seats[node].position for node in together)

@@ -1,4 +1,6 @@
-"""Nodes whose engine is the fast model in `views`. The daily work, the life of a cluster, `prove` and `what-if` use them."""
+"""Simulated nodes whose engine is the fast model in `views`. The daily and life campaigns, `prove` and `what-if` use
+them.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ from .views import Views
 
 
 class ViewsEngines(Views):
-    """The model as the engine of a cluster."""
+    """The fast model as the engine of a simulated cluster."""
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, settings.token_ms * MILLISECOND)
@@ -31,7 +33,7 @@ class ViewsEngines(Views):
 
 
 class ViewsNode(SimulatedNode):
-    """A node that tells the model when its engine starts, stands still and ends. It also takes two shortcuts for speed."""
+    """A node that notifies the model when its engine starts, stalls and exits. It also takes two shortcuts for speed."""
 
     def __init__(
         self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, views: Views
@@ -95,7 +97,7 @@ class ViewsNode(SimulatedNode):
                 pass
 
     def _manager_effects(self, effects: list[fx.Effect]) -> None:
-        """Carries out the effects. Requests reach the engine without the delay of a socket."""
+        """Execute the manager's effects. Requests reach the engine without the delay of a socket."""
         for effect in effects:
             if isinstance(effect, fx.ToEngine):
                 self._to_engine(engine_ev.ManagerRequest(request=effect.request))
@@ -106,5 +108,7 @@ class ViewsNode(SimulatedNode):
                 return
 
     def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:
-        """The manager's own document, not a copy. The scheduler does not change it, and its answer holds nothing of it."""
+        """Return the manager's own CIB rather than a copy. The scheduler does not modify it, and its result keeps no
+        reference to it.
+        """
         return effect.cib.root

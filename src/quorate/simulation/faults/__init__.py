@@ -1,7 +1,8 @@
 """The faults of a simulated cluster. Each is defined once, in `nodes` or `surroundings`, and has a row in `table`.
 
-A fault is a value: `PowerCut(node="n2", ns=5 * SECOND).inject(cluster)`. Campaigns, `quorate prove`, `quorate what-if` and tests all
-inject these values. Campaigns can also draw them by the seed. docs/extending.md says how to add one.
+A fault is a value: `PowerCut(node="n2", ns=5 * SECOND).inject(cluster)`. Campaigns, `quorate prove`, `quorate what-if`
+and tests all inject these values. Campaigns can also draw them at random from the seed. docs/extending.md explains how
+to add one.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from quorate.simulation.cluster import SimulatedCluster
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that goes wrong. It ends by itself after `ns`; with None it lasts until somebody calls `mend`."""
+    """The base class of faults. A fault ends by itself after `ns`. If that is None, it lasts until `repair` is called."""
 
     ns: int | None = None
 
     def inject(self, cluster: SimulatedCluster) -> None:
-        """Lets the fault happen at once."""
+        """Start the fault now."""
         self.begin(cluster)
         self._excuse(cluster)
         if self.ns is not None:
@@ -41,28 +42,30 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
         return (self.ns or 0) // SECOND
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        """Does the damage."""
+        """Apply the fault to the cluster."""
         raise NotImplementedError
 
     def end(self, cluster: SimulatedCluster) -> None:
-        """Undoes the damage, if the cluster cannot do that by itself."""
+        """Undo the fault, if the cluster cannot recover from it by itself."""
 
     def hits(self, cluster: SimulatedCluster) -> Collection[str]:
-        """The nodes that may be fenced because of this fault. To fence any other node is a violation."""
+        """Return the nodes that may be fenced because of this fault. Fencing any other node is a violation."""
         return cluster.places
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        """Draws such a fault, or None if none can happen at present. Only a fault that a campaign draws needs `draw` and `text`."""
+        """Return a random fault of this type, or None if none is possible now. Only faults that a campaign draws need
+        `draw` and `text`.
+        """
         raise NotImplementedError
 
     def text(self) -> str:
-        """The fault's line in the trace."""
+        """Return the fault's line in the trace."""
         raise NotImplementedError
 
 
 class NodeFault(Fault, frozen=True, kw_only=True):
-    """A fault of one node, which alone may be fenced for it."""
+    """A fault of one node. Only that node may be fenced for it."""
 
     node: str
 
@@ -75,7 +78,7 @@ class NodeFault(Fault, frozen=True, kw_only=True):
         return None if node is None else cls(node=node).drawn(luck)
 
     def drawn(self, luck: random.Random) -> Self:
-        """Draws all other fields of the fault, after its node."""
+        """Return a copy with all fields other than the node drawn at random."""
         return self
 
     def lasting(self, ns: int) -> Self:
@@ -83,6 +86,6 @@ class NodeFault(Fault, frozen=True, kw_only=True):
 
 
 def running_node(cluster: SimulatedCluster, luck: random.Random) -> str | None:
-    """Draws a node that has power."""
+    """Return a random node that has power, or None."""
     names = [name for name, node in sorted(cluster.nodes.items()) if node.machine.is_on]
     return luck.choice(names) if names else None

@@ -1,4 +1,4 @@
-"""The faults on the nodes themselves: of their machines, their processes, their services, and of Corosync."""
+"""Simulated faults on the nodes themselves: of their machines, their processes, their services and Corosync."""
 
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ from . import Fault, NodeFault
 
 
 class PowerCut(NodeFault, frozen=True, kw_only=True):
-    """A machine loses its power, and boots at the end. While the cord is out, a fence device cannot switch it on."""
+    """A machine loses power, and boots when the fault ends. With `is_cord_out`, a fence device cannot switch it on in
+    the meantime.
+    """
 
     is_cord_out: bool = False
 
@@ -38,7 +40,7 @@ class PowerCut(NodeFault, frozen=True, kw_only=True):
 
 
 class Blackout(Fault, frozen=True, kw_only=True):
-    """All nodes lose their power at once. Each boots after its own time in `off_ns`."""
+    """All nodes lose power at once. Each boots after its own delay in `off_ns`."""
 
     off_ns: tuple[int, ...]
 
@@ -72,7 +74,7 @@ class DiskFull(NodeFault, frozen=True, kw_only=True):
 
 
 class SlowDisk(Fault, frozen=True, kw_only=True):
-    """The disks of some nodes are slow. `write_ns` is the least and the most time for each write."""
+    """The disks of some nodes are slow. `write_ns` is the minimum and maximum time of each write."""
 
     nodes: tuple[str, ...]
     write_ns: tuple[int, int] = (20 * MILLISECOND, 900 * MILLISECOND)
@@ -97,7 +99,10 @@ class SlowDisk(Fault, frozen=True, kw_only=True):
 
 
 class Pause(NodeFault, frozen=True, kw_only=True):
-    """A whole machine stands still for `ns`, with its feeder. In a virtual machine the watchdog does too, and perhaps the clock."""
+    """A whole machine is frozen for `ns`, including the process that feeds its watchdog.
+
+    In a paused virtual machine the watchdog is frozen too, and possibly the clock.
+    """
 
     with_watchdog: bool = False
     with_clock: bool = False
@@ -106,7 +111,7 @@ class Pause(NodeFault, frozen=True, kw_only=True):
         assert self.ns is not None
         node = cluster.nodes[self.node]
         if node.is_paused or not all(process.alive for process in node.processes.values()):
-            return  # the supervisor would start the missing process during the pause
+            return  # The supervisor would restart the missing process during the pause.
         node.pause(self.ns, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
         cluster.notify(
             lambda observer: observer.paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
@@ -118,7 +123,7 @@ class Pause(NodeFault, frozen=True, kw_only=True):
 
 
 class WatchdogMissing(NodeFault, frozen=True, kw_only=True):
-    """A node has no watchdog device when it boots during this time."""
+    """A node that boots during this fault has no watchdog device."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].feeder.is_watchdog_missing = True
@@ -146,7 +151,7 @@ class ClockAhead(NodeFault, frozen=True, kw_only=True):
 
 
 class KillManager(NodeFault, frozen=True, kw_only=True):
-    """The manager gets SIGKILL, and the supervisor starts it again."""
+    """The manager gets SIGKILL, and the supervisor restarts it."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].kill_manager()
@@ -156,7 +161,7 @@ class KillManager(NodeFault, frozen=True, kw_only=True):
 
 
 class KillEngine(NodeFault, frozen=True, kw_only=True):
-    """The engine gets SIGKILL, and the supervisor starts it again."""
+    """The engine gets SIGKILL, and the supervisor restarts it."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].kill_engine()
@@ -166,17 +171,18 @@ class KillEngine(NodeFault, frozen=True, kw_only=True):
 
 
 class KillRemoteDaemon(NodeFault, frozen=True, kw_only=True):
-    """The daemon of a remote node gets SIGKILL. In a container, this ends the container."""
+    """The daemon of a remote node gets SIGKILL. In a container, this stops the container."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].kill_daemon()
 
 
 class StopProcess(NodeFault, frozen=True, kw_only=True):
-    """A process gets SIGSTOP, and SIGCONT after `ns`. `which` is "engine", "manager", or "both" for a machine that is paused."""
+    """A process gets SIGSTOP, and SIGCONT after `ns`. `which` is "engine", "manager", or "both" for a paused machine."""
 
     which: str = "both"
-    is_killable: bool = True  # False: the manager waits for a device, and the supervisor cannot kill it
+    # False if the manager is blocked on a device, so that the supervisor cannot kill it.
+    is_killable: bool = True
 
     def begin(self, cluster: SimulatedCluster) -> None:
         assert self.ns is not None
@@ -193,7 +199,7 @@ class StopProcess(NodeFault, frozen=True, kw_only=True):
 
 
 class AgentTrouble(Fault, frozen=True, kw_only=True):
-    """All agents fail and hang by chance. Only the agents of `random_faults` do this."""
+    """All agents fail and hang with these probabilities. This affects only the agents of `random_faults`."""
 
     fail: float
     hang: float
@@ -213,7 +219,7 @@ class AgentTrouble(Fault, frozen=True, kw_only=True):
 
 
 class SlowStops(Fault, frozen=True, kw_only=True):
-    """Each stop of a running service takes `stop_ns`. Only the agents of `random_faults` do this."""
+    """Each stop of a running service takes `stop_ns`. This affects only the agents of `random_faults`."""
 
     stop_ns: int
 
@@ -225,7 +231,9 @@ class SlowStops(Fault, frozen=True, kw_only=True):
 
 
 class ActionsFail(NodeFault, frozen=True, kw_only=True):
-    """Some operations of one resource always fail on one node, or hang. The agents of `random_faults` do not do this."""
+    """Some operations of one resource always fail, or hang, on one node. This does not affect the agents of
+    `random_faults`.
+    """
 
     resource: str
     operations: tuple[str, ...]
@@ -244,7 +252,7 @@ class ActionsFail(NodeFault, frozen=True, kw_only=True):
 
 
 class ServiceDies(NodeFault, frozen=True, kw_only=True):
-    """A service ends by itself, and its monitor must find that out."""
+    """A service crashes, and its monitor must detect that."""
 
     resource: str
 
@@ -277,14 +285,14 @@ class KillCorosync(NodeFault, frozen=True, kw_only=True):
         _corosync_node(cluster, self.node).kill_corosync()
 
     def hits(self, cluster: SimulatedCluster) -> Collection[str]:
-        return cluster.places  # the ring is formed twice: others may part for a moment, too
+        return cluster.places  # The ring forms twice, so other nodes may briefly be separated too.
 
     def text(self) -> str:
         return f"kill -9 of Corosync on {self.node}"
 
 
 class KillEveryCorosync(Fault, frozen=True, kw_only=True):
-    """Corosync gets SIGKILL on all running nodes, on each after its own time."""
+    """Corosync gets SIGKILL on all running nodes, on each after its own delay."""
 
     after_ns: dict[str, int]
 
@@ -306,7 +314,7 @@ class KillEveryCorosync(Fault, frozen=True, kw_only=True):
 
 
 class StopCorosync(StopProcess, frozen=True, kw_only=True):
-    """Corosync alone gets SIGSTOP. Its engine waits for it at the next call."""
+    """Only Corosync gets SIGSTOP. The engine blocks at its next call to it."""
 
     which: str = "corosync"
 
@@ -318,7 +326,7 @@ class StopCorosync(StopProcess, frozen=True, kw_only=True):
 
 
 class Veto(Fault, frozen=True, kw_only=True):
-    """A quorum device takes its vote back, so nobody may do what needs quorum."""
+    """A quorum device withdraws its vote, so no node may do anything that needs quorum."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         assert isinstance(cluster.engine, SimulatedCorosync)

@@ -1,4 +1,4 @@
-"""The faults of what surrounds the nodes: the network, fence devices and arbiters."""
+"""Simulated faults outside the nodes: of the network, the fence devices and the arbiters (external tie-breakers)."""
 
 from __future__ import annotations
 
@@ -15,18 +15,20 @@ from . import Fault, NodeFault
 
 
 class Partition(Fault, frozen=True, kw_only=True):
-    """Only the nodes of one side reach each other. Its end mends the whole network."""
+    """A network partition: only nodes within the same one of `sides` can reach each other. When it ends, the whole
+    network is healed.
+    """
 
     sides: tuple[tuple[str, ...], ...]
 
     @classmethod
     def around(cls, cluster: SimulatedCluster, side: Collection[str], ns: int | None = None) -> Self:
-        """The partition between some nodes and all others."""
+        """Return the partition between some nodes and all others."""
         return cls(sides=(tuple(side), tuple(name for name in cluster.nodes if name not in side)), ns=ns)
 
     @classmethod
     def of_all(cls, cluster: SimulatedCluster, ns: int | None = None) -> Self:
-        """The partition in which every node is alone."""
+        """Return the partition in which every node is isolated."""
         return cls(sides=tuple((name,) for name in cluster.nodes), ns=ns)
 
     def begin(self, cluster: SimulatedCluster) -> None:
@@ -49,7 +51,9 @@ class Partition(Fault, frozen=True, kw_only=True):
 
 
 class OneWayCut(Fault, frozen=True, kw_only=True):
-    """Nothing gets from the first node of each pair in `ways` to the second. `links`: on which links; None means all."""
+    """Nothing gets from the first node of each pair in `ways` to the second. `links` are the affected links, or None
+    for all.
+    """
 
     ways: tuple[tuple[str, str], ...]
     links: tuple[str, ...] | None = None
@@ -83,7 +87,7 @@ class OneWayCut(Fault, frozen=True, kw_only=True):
 
 
 class CutLink(OneWayCut, frozen=True, kw_only=True):
-    """Links are cut between all nodes. Nobody may be fenced while another link works."""
+    """Links are cut between all nodes. No node may be fenced while another link works."""
 
     @classmethod
     def of(cls, cluster: SimulatedCluster, links: Collection[str], ns: int | None = None) -> Self:
@@ -104,7 +108,10 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
 
 
 class BadWire(Fault, frozen=True, kw_only=True):
-    """Links lose, duplicate and reorder packets, with these three chances. The fast model of an engine has no packets."""
+    """Links lose, duplicate and reorder packets, with the three probabilities in `chances`.
+
+    This has no effect on the fast engine model, which sends no packets.
+    """
 
     chances: dict[str, tuple[float, float, float]]
 
@@ -129,7 +136,7 @@ class BadWire(Fault, frozen=True, kw_only=True):
 
 
 class SlowLine(NodeFault, frozen=True, kw_only=True):
-    """The line of a node is so slow that its manager's messages wait for `ns`. It needs the fast model of an engine."""
+    """A node's link is so slow that its manager's messages are delayed for `ns`. This needs the fast engine model."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         assert self.ns is not None
@@ -140,7 +147,7 @@ class SlowLine(NodeFault, frozen=True, kw_only=True):
 
 
 class RemoteCut(NodeFault, frozen=True, kw_only=True):
-    """No member reaches a remote node."""
+    """No cluster member can reach a remote node."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].is_plugged = False
@@ -151,7 +158,7 @@ class RemoteCut(NodeFault, frozen=True, kw_only=True):
 
 
 class DeviceTrouble(Fault, frozen=True, kw_only=True):
-    """The power switch fails and hangs with these chances."""
+    """The fence device fails and hangs with these probabilities."""
 
     fail: float = 0.0
     hang: float = 0.0
@@ -174,7 +181,9 @@ class DeviceTrouble(Fault, frozen=True, kw_only=True):
 
 
 class DeviceLies(Fault, frozen=True, kw_only=True):
-    """The power switch says "off" and does nothing, in half of the cases. No cluster can prevent a second owner on that node."""
+    """Half of the time, the fence device reports "off" and does nothing. No cluster can then prevent a service from
+    running twice.
+    """
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.power_switch.lie = 0.5
@@ -199,7 +208,7 @@ def some_arbiter(cluster: SimulatedCluster, luck: random.Random) -> str | None:
 
 
 class ArbiterDown(Fault, frozen=True, kw_only=True):
-    """An arbiter answers nobody, and is restarted at the end."""
+    """An arbiter answers no node, and is restarted when the fault ends."""
 
     arbiter: str
 
@@ -219,7 +228,7 @@ class ArbiterDown(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterRestart(Fault, frozen=True, kw_only=True):
-    """An arbiter is restarted. It grants nothing until all its leases have run out."""
+    """An arbiter is restarted. It grants nothing until all its leases have expired."""
 
     arbiter: str
 
@@ -236,7 +245,7 @@ class ArbiterRestart(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterSlow(Fault, frozen=True, kw_only=True):
-    """An arbiter needs `slow_ms` more for each answer."""
+    """An arbiter takes `slow_ms` longer for each answer."""
 
     arbiter: str
     slow_ms: int
@@ -260,7 +269,7 @@ class ArbiterSlow(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterCut(Fault, frozen=True, kw_only=True):
-    """One node does not reach an arbiter, as if it were behind another switch."""
+    """One node cannot reach an arbiter, as if it were behind a different network switch."""
 
     arbiter: str
     node: str
@@ -282,7 +291,7 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterLies(Fault, frozen=True, kw_only=True):
-    """An arbiter that can object does so to one node without a reason, or is silent to it."""
+    """A vetoing arbiter objects to one node for no reason, or does not answer it."""
 
     arbiter: str
     node: str

@@ -1,4 +1,4 @@
-"""The table of all faults: the name of each, the campaigns that draw it, and what a cluster must have for it."""
+"""The table of all simulated faults: the name of each, the campaigns that draw it, and what a cluster needs for it."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from . import Fault, nodes, surroundings
 
 
 class Campaign(enum.Flag):
-    """The campaigns that draw a fault by the seed. Scenarios, `prove` and tests can inject every fault."""
+    """The campaigns that draw a fault at random. Scenarios, `prove` and tests can inject any fault."""
 
     NONE = 0
     RANDOM = enum.auto()  # quorate simulate
-    DAILY = enum.auto()  # quorate simulate --daily; its clusters have neither Corosync nor an arbiter
+    DAILY = enum.auto()  # quorate simulate --daily, whose clusters have neither Corosync nor an arbiter.
 
 
 class Needs(enum.Enum):
-    """What a cluster must have for a fault to happen."""
+    """What a cluster must have for a fault to be possible."""
 
     NOTHING = enum.auto()
     COROSYNC = enum.auto()
@@ -31,7 +31,7 @@ class FaultRow(msgspec.Struct, frozen=True):
     needs: Needs = Needs.NOTHING
 
 
-# The order counts: with another one, every seed draws other faults.
+# The order matters: changing it changes the faults that every seed draws.
 FAULTS: dict[str, FaultRow] = {
     "power-cut": FaultRow(nodes.PowerCut, Campaign.RANDOM),
     "blackout": FaultRow(nodes.Blackout, Campaign.RANDOM),

@@ -1,1 +1,4 @@
-"""The part of etcd's JSON interface that Patroni uses, for programs of this node: a process without rights, which only translates."""
+"""The subset of etcd's JSON API that Patroni uses, for programs on this node.
+
+It runs as an unprivileged process that only translates requests for the store.
+"""

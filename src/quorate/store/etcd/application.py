@@ -1,4 +1,8 @@
-"""The addresses of etcd's JSON interface, as an application for the HTTP server (ASGI), and who may use them."""
+"""The ASGI application that serves the endpoints of etcd's JSON API, and its access control.
+
+The etcd gateway (`process`) runs it. Requests are translated by `messages` and sent to this node's store over a
+`StoreLink`.
+"""
 
 from __future__ import annotations
 
@@ -24,18 +28,22 @@ from . import messages as etcd
 from .link import StoreLink
 from .messages import FAILED_PRECONDITION, INVALID, EtcdError, denied, missing, refusal_of
 
-# Who asks, and which keys are his. On loopback the kernel knows which user has the other end of a connection: there are no passwords.
+# Identify the user of a request, and the keys that this user may access. There are no passwords: on loopback, the
+# kernel knows which user owns the other end of a connection.
 
 
 ROOT = "root"
-KNOWN_NS = 60 * SECOND  # the name of a user; a directory service may be slow
+KNOWN_NS = 60 * SECOND  # how long a user name is cached; a directory service may be slow
 
 Place = tuple[str, int]
 
 
 class Users:
-    """Finds out which user asks, and checks which keys that user may use. `allow`: how the keys of each user begin. `complain`: told the
-    name of a user who is refused, once."""
+    """Identifies the user of a connection, and checks which keys that user may access.
+
+    `allow` maps each user to the permitted key prefix.
+    `on_denied` is called once with the name of each user who is refused.
+    """
 
     def __init__(self, allow: Mapping[str, str], complain: Callable[[str], None]) -> None:
         self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
@@ -45,7 +53,7 @@ class Users:
         self._refused: set[str] = set()
 
     async def who(self, client: Place, server: Place) -> str:
-        """The user at the other end of a connection. Raises EtcdError."""
+        """Return the name of the user at the other end of a connection. Raises EtcdError."""
         try:
             number = user_at(client, server)
         except OSError:
@@ -55,7 +63,7 @@ class Users:
         return ROOT if number == 0 else await self._name(number)
 
     def check(self, user: str, request: object) -> None:
-        """Check a user's right to make a request. Raises EtcdError where the request is about keys of others."""
+        """Check that a user may make a request. Raises EtcdError if it touches keys outside the user's prefix."""
         prefix = self._allow.get(user)
         if prefix is None or not is_under(request, prefix):
             raise self._denial(user)
@@ -68,7 +76,9 @@ class Users:
             raise self._denial(user)
 
     def uid_of(self, user: str) -> int | None:
-        """Return the number of a user whom `who` has named. The store counts leases, watches and changes by it."""
+        """Return the uid of a user name that `identify` has returned. The store counts leases, watches and changes per
+        uid.
+        """
         return self._uids.get(user)
 
     def _denial(self, user: str) -> EtcdError:
@@ -91,12 +101,13 @@ class Users:
         return name
 
 
-BODY_BYTES_MAX = 128 * 1024  # a request of 60 KiB in base64, and more
+BODY_BYTES_MAX = 128 * 1024  # enough for a request of 60 KiB in base64
 LARGE_BODY_BYTES = (
     4 * 1024
-)  # larger requests are decoded one in each turn of the event loop, with the small ones in between
-UNREAD_SECONDS = 30.0  # so long a client may read nothing of what it watches
-_PROBE = requests.Read(requests.PUBLIC, is_fresh=False)  # refused while the store is closed: then everything is
+)  # Larger requests are decoded one per iteration of the event loop, so that small ones run in between.
+UNREAD_SECONDS = 30.0  # how long a client may leave the events of its watch unread
+# A read that the store refuses only while it is closed, when it refuses everything.
+_PROBE = requests.Read(requests.PUBLIC, is_fresh=False)
 _JSON = (b"content-type", b"application/json")
 
 Scope = MutableMapping[str, Any]
@@ -106,12 +117,15 @@ T = TypeVar("T")
 
 
 class _Gone(Exception):
-    """The client went before its request was whole."""
+    """The client disconnected before its request was complete."""
 
 
 class Application:
-    """The web application that speaks etcd's interface. `node`: its name. `address`: where it is reached, as a URL. `lease_link` carries
-    the grants and renewals of leases, which on `link` would wait behind all transactions and events."""
+    """The web application that implements etcd's API.
+
+    `node` is the name of this node, and `address` is the URL of this server.
+    `lease_link` carries lease grants and renewals, which on `link` would queue behind all transactions and events.
+    """
 
     def __init__(self, node: str, address: str, link: StoreLink, lease_link: StoreLink, users: Users) -> None:
         self._lease_link = lease_link
@@ -126,7 +140,7 @@ class Application:
             await _answer(send, refusal.status, refusal.told())
         except _Gone:
             return
-        except TimeoutError:  # it reads nothing: nor would it read the end
+        except TimeoutError:  # the client does not read, so it would not read a clean end either
             cut(scope)
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -134,7 +148,7 @@ class Application:
         greet(scope, user)
         if any(
             name == b"origin" for name, _ in scope["headers"]
-        ):  # a page that somebody looks at here would ask with his rights
+        ):  # a web page in a local browser would otherwise act with its user's permissions
             raise denied("from-browser")
         body = await _body(receive)
         if (path := scope["path"]) != "/version" and scope["method"] != "POST":
@@ -181,7 +195,10 @@ class Application:
         raise missing("no-such-call", path=path[:60])
 
     async def _ask(self, request: requests.Request, wanted: type[T], user: str = "") -> tuple[etcd.Head, T]:
-        """Ask the store. Raises EtcdError. Without a user for whom the store has values."""
+        """Send a request to the store, and return the header and the reply. Raises EtcdError.
+
+        With a `user`, the keys are checked first. Without one, the request is the gateway's own probe of the store.
+        """
         if user:
             self._users.check(user, request)
         link = self._lease_link if isinstance(request, requests.Grant | requests.Renew) else self._link
@@ -201,7 +218,7 @@ class Application:
         return etcd.Head(answered.cluster, self._member, revision, answered.generation)
 
     async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
-        """Serve a watch until the client leaves, or something may be missing."""
+        """Serve a watch until the client disconnects or events may have been missed."""
         self._users.check(user, request)
         telling = asyncio.create_task(self._tell(user, request, send))
         leaving = asyncio.create_task(_left(receive))
@@ -212,11 +229,13 @@ class Application:
             leaving.cancel()
             await asyncio.wait({telling, leaving})
         if not telling.cancelled():
-            telling.result()  # its refusal is the client's
+            telling.result()  # re-raise its error for the client
 
     async def _tell(self, user: str, request: requests.Watch, send: Send) -> None:
-        """Send a watch's events to the client. Raises EtcdError where the watch cannot begin, TimeoutError where the client does not
-        read."""
+        """Send the events of a watch to the client.
+
+        Raises EtcdError if the watch cannot start, and TimeoutError if the client does not read.
+        """
         has_begun = False
         async with contextlib.aclosing(self._link.watch(request, self._users.uid_of(user))) as told:
             async for answered in told:

@@ -1,4 +1,7 @@
-"""The gateway's listening socket. On loopback the kernel knows the user of a connection at once, so connections are counted by user."""
+"""The listening socket of the etcd gateway, which limits the connections per user.
+
+On loopback, the kernel knows the user of a connection as soon as it is accepted.
+"""
 
 from __future__ import annotations
 
@@ -14,24 +17,24 @@ from quorate.host.web.entrance import Entrance
 from quorate.model.access.table import CONNECTIONS, GATEWAY
 
 _LIMIT = GATEWAY.limits[CONNECTIONS]
-_STRANGER = -1  # all users outside `allow` count as this one, because a person with subordinate uids has thousands
+# All users outside `allow` share this uid, because one person with subordinate uids has thousands.
+_STRANGER = -1
 
 
 def find_uids(names: Iterable[str]) -> set[int]:
-    """Return the uids of those users who exist."""
+    """Return the uids of the named users that exist."""
     uids = set()
     for name in names:
-        with contextlib.suppress(
-            KeyError
-        ):  # a user who is created later counts as a stranger until the gateway's next start
+        with contextlib.suppress(KeyError):  # a user who is created later counts as unknown until the gateway restarts
             uids.add(pwd.getpwnam(name).pw_uid)
     return uids
 
 
 class UserEntrance(Entrance):
-    """An entrance that applies the gateway's limits for each user, also to connections that have sent nothing yet."""
+    """A listening socket that applies the gateway's per-user limits, even to connections that have sent nothing yet."""
 
-    connections_max = each_max = 2 * (_LIMIT.root + _LIMIT.others)  # never reached: the limits for each user come first
+    # never reached: the per-user limits apply first
+    connections_max = each_max = 2 * (_LIMIT.root + _LIMIT.others)
 
     def __init__(self, listening: socket.socket, allowed: Collection[int]) -> None:
         super().__init__(listening.family, listening.type, listening.proto, listening.detach())
@@ -48,6 +51,6 @@ class UserEntrance(Entrance):
         if (
             evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _STRANGER)
         ) is not None:
-            with contextlib.suppress(OSError):  # the server reads the end of it, and closes it
+            with contextlib.suppress(OSError):  # the server reads EOF and closes the connection
                 evicted.shutdown(socket.SHUT_RDWR)
         return connection, address

@@ -1,10 +1,11 @@
-"""The connection to this node's store: all clients share it.
+"""The etcd gateway's connection to this node's store. All clients of the gateway share it.
 
-It is made again when the store's process is replaced. A question that changes nothing is then asked again; a change that was under way may
-have been done. Watches end, and their clients read everything anew.
+The connection is reopened when the store process is replaced. A request that is safe to repeat is then sent again, but
+a change that was in flight may or may not have been applied. Watches end, and their clients read everything again.
 
-Events are taken one answer in each turn of the event loop, so the store keeps what this process cannot send on yet. What the clients have
-not read is bounded for all watches together: beyond that, the watch with the most is cancelled.
+Only one batch of events is read per iteration of the event loop, so the store keeps the events that this process cannot
+forward yet. Unread events are limited for all watches together. Beyond that limit, the watch with the largest backlog
+is cancelled.
 """
 
 from __future__ import annotations
@@ -22,20 +23,20 @@ from quorate.model.store import requests
 from .messages import unavailable
 
 AGAIN_SECONDS = 0.2
-PATIENCE_SECONDS = 2.0  # for a store that is being replaced
-ANSWER_SECONDS = 8.0  # it answers after 3 s at the latest, and is ended where it hangs for so long
-UNREAD_BYTES_MAX = 32 * 1024 * 1024  # of all watches together
-_FRAME_BYTES = 64  # what a queued frame counts beside its length
+PATIENCE_SECONDS = 2.0  # how long to wait for a store that is being replaced
+ANSWER_SECONDS = 8.0  # the store replies within 3 s, and is killed if it hangs for this long
+UNREAD_BYTES_MAX = 32 * 1024 * 1024  # for all watches together
+_FRAME_BYTES = 64  # the overhead that is counted for each queued frame
 
 Question = requests.Request | requests.Watch | requests.Unwatch
 
 
 class _Broken(Exception):
-    """The connection ended before the answer."""
+    """The connection closed before the reply arrived."""
 
 
 class _Backlog:
-    """The encoded answers to a watch that its client has not taken yet. None follows the last one."""
+    """The encoded replies to a watch that its client has not consumed yet. None marks the end."""
 
     def __init__(self) -> None:
         self._frames: asyncio.Queue[bytes | None] = asyncio.Queue()
@@ -57,7 +58,7 @@ class _Backlog:
 
 
 class StoreLink:
-    """The connection to the store's process. `run` keeps it until cancelled."""
+    """The connection to the store process. `run` keeps it open until cancelled."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -76,13 +77,13 @@ class StoreLink:
                     if self._take(await frames.read(reader, requests.FRAME_BYTES_MAX)):
                         await asyncio.sleep(0)
             except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
-                pass  # the store's process is being replaced
+                pass  # the store process is being replaced
             finally:
                 self._break()
             await asyncio.sleep(AGAIN_SECONDS)
 
     def _take(self, frame: bytes) -> bool:
-        """Pass an answer to whoever waits for it, and return whether that is a watch."""
+        """Pass a reply to the request or the watch that waits for it. Return whether it was for a watch."""
         answered = requests.decode_answer(frame)
         if (asked := self._asked.pop(answered.number, None)) is not None:
             if not asked.done():
@@ -116,7 +117,7 @@ class StoreLink:
         self._watches.clear()
 
     async def ask(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
-        """Ask the store for the user `uid`, and return its answer. Raises Refusal where the store does not answer."""
+        """Send a request on behalf of the user `uid`, and return the reply. Raises Refusal if the store does not reply."""
         may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
         for _ in range(2 if may_repeat else 1):
             try:
@@ -136,14 +137,17 @@ class StoreLink:
             self._asked.pop(number, None)
 
     async def watch(self, request: requests.Watch, uid: int | None = None) -> AsyncGenerator[requests.Answered, None]:
-        """All that the store tells of a watch. It ends where something may be missing, and raises Refusal where it cannot begin."""
+        """Yield all replies of the store to a watch.
+
+        The stream ends when events may have been missed. Raises Refusal if the watch cannot start.
+        """
         number = await self._send(request, uid)
         self._watches[number] = backlog = _Backlog()
         try:
             while (frame := await backlog.get()) is not None:
                 yield requests.decode_answer(frame)
                 if backlog.size:
-                    await asyncio.sleep(0)  # a client that catches up does not get the whole turn
+                    await asyncio.sleep(0)  # a client that catches up must not monopolise the event loop
         finally:
             self._end(number)
 
@@ -154,7 +158,10 @@ class StoreLink:
             self._write(requests.Unwatch(number))
 
     async def _send(self, request: Question, uid: int | None) -> int:
-        """The answer cannot come before the caller waits for it: it is read by another task. Raises Refusal."""
+        """Wait for the connection, send a request, and return its number. Raises Refusal.
+
+        Another task reads the replies, so the reply cannot arrive before the caller waits for it.
+        """
         try:
             async with asyncio.timeout(PATIENCE_SECONDS):
                 await self._connected.wait()

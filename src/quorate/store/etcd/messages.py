@@ -1,7 +1,7 @@
-"""etcd's JSON messages, and what they mean for the store. Pure functions.
+"""Pure functions that translate between etcd's JSON messages and the requests and replies of the store.
 
-As in etcd, keys and values are in base64, numbers of 64 bits are texts, and fields with a zero value are left out of answers. Fields that
-this store does not know are refused, unless they have their zero value.
+As in etcd, keys and values are base64, 64-bit numbers are strings, and fields with a zero value are omitted from
+responses. A field that this store does not know is refused, unless it has its zero value.
 
 Source: api/etcdserverpb/rpc.proto of etcd 3.4, and the JSON mapping of Protocol Buffers.
 """
@@ -23,8 +23,8 @@ from quorate.model.store.requests import why_not
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
-# What etcd's clients are told where the store does not do what they ask: an HTTP status, a code of gRPC, and one sentence.
-# Patroni compares the sentences of etcd itself, and else the codes: 14 is tried again.
+# An error response to an etcd client consists of an HTTP status, a gRPC code and one sentence. Patroni matches etcd's
+# own sentences first and the codes otherwise. It retries on code 14.
 
 
 INVALID, PERMISSION_DENIED, EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = 3, 7, 8, 9, 12, 14
@@ -37,6 +37,8 @@ _REFUSED = {
 
 
 class EtcdError(Exception):
+    """An error response in etcd's format: an HTTP status, a gRPC code and a message."""
+
     def __init__(self, status: int, code: int, text: str) -> None:
         super().__init__(text)
         self.status, self.code, self.text = status, code, text
@@ -50,7 +52,7 @@ def invalid(text: str) -> EtcdError:
 
 
 def missing(code: str, **fields: Field) -> EtcdError:
-    """The refusal of something that etcd has, and this store does not."""
+    """Return the error for a feature that etcd has and this store does not."""
     return EtcdError(501, UNIMPLEMENTED, in_words(say(f"store.{code}", **fields)))
 
 
@@ -63,7 +65,7 @@ def unavailable(why: Said) -> EtcdError:
 
 
 def refusal_of(answer: requests.Unavailable | requests.Refused) -> EtcdError:
-    """The store's own."""
+    """Translate a refusal by the store into an etcd error."""
     if isinstance(answer, requests.Unavailable):
         return unavailable(why_not(answer))
     status, code, text = _REFUSED.get(answer.code, (429, EXHAUSTED, ""))
@@ -79,7 +81,10 @@ Message = Mapping[str, Any]
 
 
 class Head(msgspec.Struct, frozen=True):
-    """What each answer says of the store. `term` grows with the store's generations: Patroni takes a server whose term falls for stale."""
+    """The header of every response.
+
+    `term` grows with the generation of the store. Patroni considers a server stale if its term decreases.
+    """
 
     cluster: int
     member: int
@@ -124,7 +129,7 @@ def transaction_request(fields: Message) -> requests.Do:
 
 
 def grant_request(fields: Message) -> requests.Grant:
-    _only(fields, "TTL")  # a number of the client's own choice could be somebody else's
+    _only(fields, "TTL")  # an id that the client chooses could belong to another client
     seconds = _number(fields, "TTL")
     if seconds > TTL_MAX:
         raise EtcdError(400, 11, "etcdserver: too large lease TTL")
@@ -190,6 +195,7 @@ def _delete(fields: Message) -> Delete:
 
 
 def _only(fields: Message, *known: str) -> None:
+    """Refuse all fields except the `known` ones, unless they have their zero value. Raises EtcdError."""
     for name, value in fields.items():
         if name not in known and value not in (None, False, 0, "", "0", [], {}):
             raise missing("no-such-field", field=name[:60])
@@ -216,7 +222,7 @@ def _switch(fields: Message, name: str) -> bool:
 
 
 def _number(fields: Message, name: str) -> int:
-    """A field that is a number of 64 bits, written as a number or as a text."""
+    """Return a 64-bit number field, which may be written as a number or as a string."""
     found = fields.get(name) or 0
     try:
         number = (
@@ -248,7 +254,7 @@ def found(head: Head, answer: requests.Found) -> Message:
 
 
 def put_done(head: Head, _answer: requests.TransactionDone) -> Message:
-    """The answer to a put. Also for the end of a lease: there is nothing more to say."""
+    """Build the response to a put or to the revocation of a lease. It has only a header."""
     return {"header": head.told()}
 
 
@@ -261,19 +267,19 @@ def transaction_done(head: Head, answer: requests.TransactionDone) -> Message:
 
 
 def granted(head: Head, answer: requests.Granted) -> Message:
-    """The answer to a grant or renewal of a lease. Without `TTL` there is no such lease."""
+    """Build the response to the grant or renewal of a lease. Without `TTL`, the lease does not exist."""
     seconds = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
     return {"header": head.told(), "ID": str(answer.lease), **seconds}
 
 
 def members(head: Head, name: str, address: str) -> Message:
-    """The list of members. It has only this node: a lease must not move to another one's store."""
+    """Build the member list. It has only this node, because a lease must not move to another node's store."""
     member = {"ID": str(head.member), "name": name, "peerURLs": [address], "clientURLs": [address]}
     return {"header": head.told(), "members": [member]}
 
 
 def watched(head: Head, answer: object) -> Message:
-    """What a watch says next."""
+    """Build the next message of a watch."""
     match answer:
         case requests.Seen():
             return {"header": head.told(), "events": _encode_events(answer.events)}
@@ -315,7 +321,7 @@ def _row(key: bytes, row: KeyValue) -> Message:
 
 @functools.lru_cache(maxsize=4)
 def _encode_events(events: tuple[Event, ...]) -> msgspec.Raw:
-    """Encode events as JSON. Watches of the same keys get the same events one after the other, and share the result."""
+    """Encode events as JSON. Watches of the same keys get the same events in succession, and share the cached result."""
     return msgspec.Raw(msgspec.json.encode([_event(event) for event in events]))
 
 

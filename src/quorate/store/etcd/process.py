@@ -1,4 +1,7 @@
-"""The process that speaks to clients of etcd on this node. It has no rights, and asks the store through a socket of its own."""
+"""The etcd gateway: the process that serves etcd clients, such as Patroni, on this node.
+
+It runs without privileges, and reaches the store through a dedicated socket.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ EXIT_CONFIGURATION = 78
 
 
 def address_of(place: tuple[str, int]) -> str:
-    """An address and a port as a URL."""
+    """Format an address and a port as a URL."""
     address, port = place
     return f"http://{f'[{address}]' if ':' in address else address}:{port}"
 
@@ -34,7 +37,7 @@ def address_of(place: tuple[str, int]) -> str:
 async def serve(
     chosen: Settings, where: places.Places, log: Log, logs: LogForOthers, listening: socket.socket | None
 ) -> None:
-    """Serve until the process is told to end."""
+    """Serve until the process receives SIGTERM or SIGINT."""
     assert chosen.store.listen is not None
     address = address_of(chosen.store.listen)
     users = Users(
@@ -52,7 +55,7 @@ async def serve(
         loop.add_signal_handler(number, ended.set)
     linked = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
     served = None
-    if listening is not None:  # else the supervisor starts it again when the port is free
+    if listening is not None:  # otherwise the supervisor restarts this process when the port is free
         served = asyncio.create_task(server.serve([UserEntrance(listening, allowed)]))
         log.write(
             "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
@@ -67,7 +70,7 @@ async def serve(
 
 
 def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
-    """The process, once forked."""
+    """Run the gateway in the forked process, and return its exit status."""
     unprivileged.let_go(logs.fileno(), *(each.fileno() for each in sockets.values()))
     log = Log(chosen.node, "etcd", chosen.log_file)
     try:

@@ -1,5 +1,7 @@
-"""`quorate apply`: one document says what a cluster should be, and the command makes it so (docs/decisions/0470).
+"""`quorate apply`: one document declares the desired state of a cluster, and the command applies it
+(docs/decisions/0470).
 
-`document` reads it. `settings` and `resources` work out what would change. `plan` puts these together, predicts what clients would notice,
-and carries them out. `operator_state` is what people have set, and a document leaves alone.
+`document` parses the document. `settings` and `resources` compute the changes. `plan` combines them, predicts the
+outage, and executes them. `operator_state` handles the state that operators have set, such as standby, which a document
+leaves alone.
 """

@@ -1,7 +1,8 @@
-"""The document of `quorate apply`: quorate.toml without `node`, and a table `[resources]` with text in the language of the crm shell.
+"""Parse the document of `quorate apply`: a quorate.toml without `node`, plus a table `[resources]` with text in the crm
+shell's language.
 
-It is TOML, or JSON with the same keys. The settings are judged by the reader of quorate.toml, so both have the same rules. The crm text is
-only split into lines here: whether it fits a cluster says `resources`.
+The document is TOML, or JSON with the same keys. Its settings are validated by the reader of quorate.toml, so both
+follow the same rules. The crm text is not checked here: the module `resources` decides whether it fits a cluster.
 """
 
 from __future__ import annotations
@@ -30,29 +31,29 @@ _YAML = re.compile(r"---\s*$|[\w-]+:(\s|$)")
 
 
 class Resources(msgspec.Struct, frozen=True, kw_only=True):
-    """The table of that name. `lines_above`: how many lines the file has before the first one of `crm`; None: it is not known."""
+    """The table `[resources]` of a document."""
 
     crm: str = ""
     started: tuple[str, ...] = ()
     stopped: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()
     prune: bool = False
-    lines_above: int | None = None
+    lines_above: int | None = None  # the number of lines in the file before the text of `crm`; None: unknown
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
-    """What a document for `quorate apply` says. `cluster`: "" where it names none. `settings`: None where it has no nodes; their `node` is
-    the first one, whichever this is. `values`: the keys of the settings as they were written."""
+    """A parsed document for `quorate apply`."""
 
     source: str
-    cluster: str = ""
+    cluster: str = ""  # "" if the document names no cluster
+    # None if the document has no nodes. Their `node` is always the first node, whichever machine this is.
     settings: Settings | None = None
-    values: Raw = {}
+    values: Raw = {}  # the keys of the settings as they were written
     resources: Resources = Resources()
 
 
 def read(data: bytes, source: str) -> Document:
-    """Parse a document. Raises SettingsError with every mistake."""
+    """Parse a document. Raises SettingsError with all errors."""
     return _DocumentReader(text_of_file(data, source), source).document()
 
 
@@ -72,7 +73,7 @@ class _DocumentReader(SettingsReader):
             self._mistake(("node",), "the document is the same for all nodes", "remove this line")
         self._values = values
         self._unknown_keys(values)
-        if self.mistakes:  # what a misspelt key leaves missing is no mistake of its own
+        if self.mistakes:  # a key that is missing only because of a misspelling is not a separate error
             raise SettingsError(sorted(self.mistakes, key=lambda mistake: mistake.line))
         if set(values) <= {"cluster"}:
             cluster = values.get("cluster", "")
@@ -90,14 +91,14 @@ class _DocumentReader(SettingsReader):
             raise SettingsError(self.mistakes)
         try:
             settings = self.settings(Settings)
-        except SettingsError as error:  # nobody has written `node`
+        except SettingsError as error:  # the user did not write `node`, so errors about it are dropped
             raise SettingsError([each for each in error.mistakes if each.key != "node"] or error.mistakes) from None
         return Document(
             source=self.source, cluster=settings.cluster, settings=settings, values=values, resources=resources
         )
 
     def _load(self) -> Raw:
-        """What the reader of quorate.toml sees: the file of the first node."""
+        """Return the values for the reader of quorate.toml, as if this were the file of the first node."""
         rows = self._values["nodes"]
         first = rows[0] if isinstance(rows, list) and rows and isinstance(rows[0], dict) else {}
         return {**self._values, "node": first.get("name")}
@@ -133,7 +134,7 @@ class _DocumentReader(SettingsReader):
     def _json(self) -> Raw:
         try:
             found: Raw = json.loads(self.text, object_pairs_hook=self._object)
-            json.dumps(found, ensure_ascii=False).encode()  # half of a surrogate pair is no text
+            json.dumps(found, ensure_ascii=False).encode()  # reject unpaired surrogates
         except json.JSONDecodeError as error:
             raise self._unusable(
                 f"it is not valid JSON ({error.msg})", say("mistakes.correct-line"), error.lineno
@@ -143,7 +144,7 @@ class _DocumentReader(SettingsReader):
         return found
 
     def _object(self, pairs: list[tuple[str, Any]]) -> Raw:
-        """Build a JSON object by TOML's rules: no key twice, and no null."""
+        """Build a JSON object by TOML's rules: refuse duplicate keys, and drop null values."""
         found: Raw = {}
         for key, value in pairs:
             if key in found:
@@ -171,7 +172,7 @@ class _DocumentReader(SettingsReader):
         )
 
     def _lines_above(self, crm: str) -> int | None:
-        """Where the text stands in the file letter by letter."""
+        """Return the number of lines before the crm text, or None if that text does not appear verbatim in the file."""
         key = self.lines.get((RESOURCES, "crm"))
         if key is None or not crm:
             return None

@@ -1,7 +1,7 @@
-"""What people set while they operate a cluster, and how a document changes it. A document does not undo what it does not name.
+"""The state that operators set while they run a cluster, and how a document of `quorate apply` changes it.
 
-These are standby and maintenance of nodes, a resource that was stopped or is left alone, moves and bans, maintenance of the whole cluster,
-and secrets that `cibsecret` keeps.
+This state consists of standby and maintenance of nodes, stopped and unmanaged resources, moves and bans, cluster-wide
+maintenance, and the secrets that `cibsecret` keeps. A document does not undo any of it that it does not name.
 """
 
 from __future__ import annotations
@@ -37,27 +37,29 @@ from .document import Resources
 OF_NODES = ("standby", "maintenance")
 OF_RESOURCES = ("target-role", "maintenance", "is-managed")
 OF_CLUSTER = ("maintenance-mode", "stop-all-resources")
-_BY_COMMAND = "cli-"  # ids of the constraints of `crm resource move` and `ban`, and of drills
+# the id prefix of constraints from `crm resource move` and `ban`, and from drills (failover tests)
+_BY_COMMAND = "cli-"
 META, PARAMETERS = "meta_attributes", "instance_attributes"
 
 
 def is_move(found: Object) -> bool:
+    """Return whether an object is a constraint that a move or ban command has created."""
     return found.element.tag in CONSTRAINT_TAGS and found.id.startswith(_BY_COMMAND)
 
 
 def _pairs(element: Element, tag: str, name: str) -> list[Element]:
-    """The pairs of that name, in all of the element's own sets of one kind."""
+    """Return the nvpairs with this name in all of the element's own sets with this tag."""
     return [pair for pair in element.iterfind(f"{tag}/nvpair") if pair.get("name") == name]
 
 
 def passing(cib: Cib, node: str, name: str) -> list[Element]:
-    """An attribute of a node that holds until it reboots."""
+    """Return the nvpairs of a transient node attribute, which lasts until the node reboots."""
     states = (each for each in cib.status.iterchildren("node_state") if each.get("uname") == node)
     return [pair for state in states for pair in _pairs(state, f"transient_attributes/{PARAMETERS}", name)]
 
 
 def _add_pair(taken: set[str], element: Element, tag: str, name: str, value: str) -> None:
-    """Add a pair to the first set that holds at all times. `taken`: the ids of the configuration; it grows."""
+    """Add an nvpair to the first set without a rule. New ids are added to `used_ids`, the ids of the configuration."""
     plain = (each for each in element.iterchildren(tag) if each.get("id-ref") is None and each.find("rule") is None)
     holder = next(plain, None)
     if holder is None:
@@ -68,7 +70,10 @@ def _add_pair(taken: set[str], element: Element, tag: str, name: str, value: str
 
 
 def carry_over(taken: set[str], old: Element, new: Element) -> None:
-    """Give a resource back what its line does not name, also what it had from a group or clone that it has left."""
+    """Copy operator state that the new definition of a resource does not name from its old definition.
+
+    This includes state that it inherited from a group or clone that it has left.
+    """
     holders = {each.get("id") for each in new.iterancestors(*CONTAINERS)}
     left = [each for each in old.iterancestors(*CONTAINERS) if each.get("id") not in holders]
     kept = [(META, pair) for name in OF_RESOURCES for pair in _pairs(old, META, name)]
@@ -84,13 +89,13 @@ def carry_over(taken: set[str], old: Element, new: Element) -> None:
         holder, name = pair.getparent(), pair.get("name") or ""
         has_rule = (
             holder is not None and holder.find("rule") is not None
-        )  # no command writes that: it is a part of the definition
+        )  # no command writes a rule, so the pair is part of the definition
         if not has_rule and not _pairs(new, tag, name):
             _add_pair(taken, new, tag, name, pair.get("value") or "")
 
 
 def without_it(cib: Cib) -> Cib:
-    """A copy with only what a document should say."""
+    """Return a copy of the CIB without operator state."""
     bare = cib.copy()
     for found in list(objects(bare.configuration)):
         for element in [found.element] if is_move(found) else list(_switches(found)):
@@ -104,7 +109,7 @@ def without_it(cib: Cib) -> Cib:
 
 
 def in_force(cib: Cib) -> list[str]:
-    """A few words for each that is switched on."""
+    """Return a short description of each piece of operator state that is active."""
     found = []
     for each in objects(cib.configuration):
         if is_move(each):
@@ -120,7 +125,9 @@ def in_force(cib: Cib) -> list[str]:
 
 
 def after_maintenance(cib: Cib) -> Element | None:
-    """A copy of the document in which the cluster manages everything again; None: it does so now."""
+    """Return a copy of the CIB in which all maintenance has ended and everything is managed, or None if that is already
+    so.
+    """
     root = copy.deepcopy(cib.root)
     found = [
         pair
@@ -133,6 +140,7 @@ def after_maintenance(cib: Cib) -> Element | None:
 
 
 def _switches(found: Object) -> Iterator[Element]:
+    """Yield the nvpairs of an object that hold operator state."""
     element = found.element
     if found.keyword == "node":
         yield from (pair for name in OF_NODES for pair in _pairs(element, PARAMETERS, name))
@@ -149,12 +157,16 @@ def _is_on(pair: Element) -> bool:
     return not is_true(value, True) if pair.get("name") == "is-managed" else is_true(value)
 
 
-# `node` lines of a document: they add attributes to a node, and are the only way for a document to end a standby or a maintenance.
+# The `node` lines of a document add attributes to a node. They are the only way for a document to end a standby or a
+# maintenance.
 
 
 def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple[str, str]]:
-    """Stage the line of a node. `element`: what the line says. Gives (node, attribute) of what holds until a reboot and is to be cleared.
-    standby=off holds already where nobody has set it, and `true` says the same as `on`. Raises LanguageError."""
+    """Stage a `node` line, whose parsed form is `element`.
+
+    Return the transient attributes that must be cleared, as (node, attribute). standby=off already holds if standby was
+    never set, and `true` means the same as `on`. Raises LanguageError.
+    """
     staged = session.staged
     known = staged.node_names()
     name = as_known(element.get("uname") or "", known)
@@ -186,10 +198,10 @@ def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple
 
 
 def _settle(found: list[Element], former: list[str | None], text: str) -> None:
-    """Give all pairs of one attribute the value, or leave them as they were if that says the same."""
+    """Set all nvpairs of one attribute to `text`, or restore their `former` values if those mean the same."""
     is_so = all(is_true(value) == is_true(text) for value in former) if former else not is_true(text)
     for place, pair in enumerate(found):
-        if is_so and len(found) > len(former) and place == 0:  # the line has added it to the first set
+        if is_so and len(found) > len(former) and place == 0:  # the line has added this pair to the first set
             detached(pair)
         else:
             pair.set("value", (former[place - len(found)] or "") if is_so else text)
@@ -204,11 +216,13 @@ def _lasting(cib: Cib, node: str, name: str) -> list[Element]:
     return [] if element is None else _pairs(element, PARAMETERS, name)
 
 
-# The lists `started` and `stopped` of a document: target roles, changed only where they say something else.
+# The lists `started` and `stopped` of a document set target roles. A role is changed only where it differs.
 
 
 def set_roles(configuration: Element, wanted: Resources) -> None:
-    """Set the target roles as `crm resource stop` and `start` do: the word is for all that is in the resource. Raises LanguageError."""
+    """Set the target roles as `crm resource stop` and `start` do: a role applies to everything inside the resource.
+    Raises LanguageError.
+    """
     for key, name in (*(("stopped", each) for each in wanted.stopped), *(("started", each) for each in wanted.started)):
         found = find(configuration, name)
         if found is None or found.element.tag not in RESOURCE_TAGS:

@@ -1,7 +1,8 @@
-"""A document against the running cluster: the plan, and how it is carried out.
+"""Compare a document of `quorate apply` with the running cluster, plan the changes, and execute them.
 
-Everything is checked before anything changes. Then the settings change, on all nodes or on none, and then the configuration, by one patch.
-The patch is for the version on which the plan was made. If somebody was faster, the plan is made again, and goes on only if it is the same.
+Everything is checked before anything changes. Then the settings change, on all nodes or on none, and then the
+configuration changes in one patch. The patch applies only to the version on which the plan was made. After a concurrent
+change the plan is made again, and the run continues only if it is the same.
 """
 
 from __future__ import annotations
@@ -37,25 +38,24 @@ from .document import Document
 from .operator_state import after_maintenance
 from .settings import not_applied
 
-# What clients would notice of a new configuration: the scheduler's plan for it, with the times that the agents needed last.
-# A service is away from the beginning of its stop to the end of its start; a promotable one from its demotion to its promotion. A clone
-# of which one instance stays untouched is not away, nor is what migrates alive. Nobody misses a fence device.
+# The outage that clients would notice is predicted from the scheduler's transition for the new configuration, with the
+# agents' last measured durations. A service is down from the beginning of its stop to the end of its start, and a
+# promotable one from its demotion to its promotion. A clone with one untouched instance is not down, nor is a resource
+# that migrates live. Fence devices do not count.
 
 
 _UNNOTICED = ("Reload", "Migrate")
 
 
 class Outage(msgspec.Struct, frozen=True, kw_only=True):
-    """What a change does to the services, by primitive. `away_s`: how long it does not serve. `stops`: it is stopped or removed, as the
-    configuration says. `lost`: it should run, and can run nowhere any more. `starts`: it does not run now. `deferred`: it is interrupted
-    when a maintenance ends."""
+    """The effect of a change on the services, by primitive."""
 
-    actions: tuple[str, ...] = ()
-    away_s: dict[str, float] = {}
-    stops: tuple[str, ...] = ()
-    lost: tuple[str, ...] = ()
-    starts: tuple[str, ...] = ()
-    deferred: tuple[str, ...] = ()
+    actions: tuple[str, ...] = ()  # the planned actions, as text
+    away_s: dict[str, float] = {}  # how long each interrupted service is down
+    stops: tuple[str, ...] = ()  # stopped or removed, as the configuration says
+    lost: tuple[str, ...] = ()  # should run, but can no longer run anywhere
+    starts: tuple[str, ...] = ()  # not running now, and will be started
+    deferred: tuple[str, ...] = ()  # interrupted later, when a maintenance ends
 
     @property
     def longest_s(self) -> float:
@@ -63,11 +63,12 @@ class Outage(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def interrupted(self) -> tuple[str, ...]:
+        """The services that the change interrupts, stops or loses."""
         return (*self.away_s, *self.stops, *self.lost)
 
 
 def predicted(present: Cib, result: Cib, now: LocalTime) -> Outage:
-    """Predict the outage that a change causes. `result` has the status of `present`."""
+    """Predict the outage that a change causes. `result` has the same status section as `current`."""
     found = _of(result.copy().root, now)
     later = after_maintenance(result)
     if later is None:
@@ -78,6 +79,7 @@ def predicted(present: Cib, result: Cib, now: LocalTime) -> Outage:
 
 
 def _of(root: etree._Element, now: LocalTime) -> Outage:
+    """Run the scheduler on a CIB, and return the outage of its transition."""
     done = schedule(root, now)
     ws = done.working_set
     assert ws is not None
@@ -112,37 +114,35 @@ def _of(root: etree._Element, now: LocalTime) -> Outage:
     return Outage(actions=tuple(actions), away_s=away_s, stops=tuple(stops), lost=tuple(lost), starts=tuple(starts))
 
 
-ATTEMPTS = 10  # each is lost to somebody who was faster
+ATTEMPTS = 10  # attempts to apply the patch; each can lose against a concurrent change
 _POLL_SECONDS = 0.5
-_UNKNOWN = ("unseen", "lost")  # presences of a node that is away and may still run services
+_UNKNOWN = ("unseen", "lost")  # states of a node that is unreachable and may still run services
 _OFF = ("down", "left", "holding", "lapsed")
 
 _T = TypeVar("_T")
 
 
 class NotReady(CommandFailed):
-    """The cluster cannot be changed at the moment. This may pass by itself."""
+    """The cluster cannot be changed at the moment. This may be temporary."""
 
 
 class Limits(msgspec.Struct, frozen=True, kw_only=True):
-    """What a run may do, and how long it waits. `outage_s`: None for any. `wait_s`: for the cluster to be ready, and again for its actions;
-    0: neither is waited for."""
+    """What a run may do, and how long it waits."""
 
     force: bool = False
-    outage_s: float | None = None
-    wait_s: int = 0
+    outage_s: float | None = None  # the longest allowed outage; None: no limit
+    wait_s: int = 0  # the wait for the cluster to be ready, and again for its actions; 0: no wait
 
 
 class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """What a run would change. `agreed`: the next settings; None: they stay. `kept`: standby, maintenance and the like that stay in force;
-    `ended`: that do not."""
+    """The changes that a run would make."""
 
-    agreed: Agreed | None
+    agreed: Agreed | None  # the new cluster-wide settings; None: unchanged
     settings: tuple[str, ...]
     change: resources.ResourceChange
     outage: Outage
-    kept: tuple[str, ...]
-    ended: tuple[str, ...]
+    kept: tuple[str, ...]  # standby, maintenance and the like that stay in force
+    ended: tuple[str, ...]  # those that the document ends
     warnings: tuple[str, ...]
 
     @property
@@ -151,21 +151,21 @@ class ApplyPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Applying:
-    """One run. Every method raises CommandFailed. `done`: the parts that have been changed so far."""
+    """One run of `quorate apply` against a cluster. Every method raises CommandFailed."""
 
     def __init__(self, call: Invocation, backend: Backend, document: Document, limits: Limits) -> None:
         self._call = call
         self._backend = backend
         self._document = document
         self._limits = limits
-        self.done: list[str] = []
+        self.done: list[str] = []  # the parts that have been changed so far
 
     def plan(self) -> ApplyPlan:
-        """Changes nothing."""
+        """Make the plan, without changing anything."""
         return self._patiently(self._planned)
 
     def check_outage(self, plan: ApplyPlan) -> None:
-        """Against the limit."""
+        """Refuse the plan if its outage exceeds the limit."""
         limit, outage = self._limits.outage_s, plan.outage
         if limit is not None and outage.lost:
             remedy = "correct the document, or give no limit for the outage"
@@ -176,6 +176,7 @@ class Applying:
             raise CommandFailed(Exit.UNSAFE, f"{problem}; raise the limit at a quiet time")
 
     def carry_out(self, plan: ApplyPlan) -> None:
+        """Apply the settings, and then the configuration."""
         if plan.agreed is not None:
             ChangedCluster(None).change(plan.agreed, self._limits.force)
             self.done.append("settings")
@@ -197,7 +198,7 @@ class Applying:
         raise CommandFailed(Exit.OLD, "somebody else changes the configuration all the time; try again later")
 
     def await_actions(self, plan: ApplyPlan) -> None:
-        """Wait until the cluster has nothing left to do. All that was predicted to start must run then."""
+        """Wait until the cluster has nothing left to do. Everything that was predicted to start must be running then."""
         if not self._limits.wait_s or not self._backend.live:
             return
         try:
@@ -225,6 +226,7 @@ class Applying:
             self._backend.change("delete", section="status", xml=etree.tostring(pair, with_tail=False))
 
     def _patiently(self, work: Callable[[], _T]) -> _T:
+        """Call `work`, and retry after temporary failures until the wait time is over."""
         until = time.clock_gettime(time.CLOCK_BOOTTIME) + self._limits.wait_s
         while True:
             try:
@@ -236,7 +238,10 @@ class Applying:
             time.sleep(_POLL_SECONDS)
 
     def _again(self, shown: ApplyPlan) -> ApplyPlan:
-        """Nodes that were added or removed have changed the lines about nodes."""
+        """Make the plan again, and fail if it differs from the one that was shown.
+
+        The lines about nodes may differ if this run has added or removed nodes.
+        """
         plan = self.plan()
         has_other_nodes = shown.agreed is not None and bool(self.done)
         is_other = plan.change.lines not in (shown.change.lines, ()) and not has_other_nodes
@@ -279,8 +284,10 @@ class Applying:
         )
 
     def _status(self) -> protocol.StatusReply:
-        """The status of a cluster that is ready for a change; else raises NotReady. Half of a cluster may hold an old configuration, so it
-        cannot even say that nothing differs."""
+        """Return the status of a cluster that is ready for a change. Otherwise this raises NotReady.
+
+        Half of a cluster may hold an old configuration, so it cannot even confirm that nothing differs.
+        """
         try:
             status = self._backend.status(cib=False)
         except CommandFailed as failure:
@@ -301,12 +308,15 @@ class Applying:
 def _examined(cluster: ChangedCluster, agreed: Agreed, force: bool) -> list[str]:
     try:
         return examine(cluster, agreed, force=force)
-    except CommandFailed as failure:  # whoever tells the failure says so once
+    except CommandFailed as failure:  # the caller adds "nothing was changed" itself
         raise CommandFailed(failure.code, failure.message.removesuffix("\nnothing was changed")) from None
 
 
 def _absent_nodes(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[str]:
-    """Warnings. A node that nobody knows to be off may run services, and the first fence device would switch it off."""
+    """Yield a warning for each absent node, or raise NotReady if `needs_all` is set and the node's state is unknown.
+
+    A node that is not known to be off may run services, and the first fence device to be configured would power it off.
+    """
     for node in status.nodes:
         if node.presence in _UNKNOWN:
             problem = f"{node.name} is unreachable and may still run services"
@@ -319,8 +329,11 @@ def _absent_nodes(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[
 
 
 def _without_newcomers(result: Cib, present: Cib) -> Cib:
-    """A copy of `result` without the new nodes. The scheduler would fence a node of which the status knows nothing. The cluster knows that
-    a new one has never run anything."""
+    """Return a copy of `result` without the new nodes.
+
+    The scheduler would fence a node that is missing from the status section, but the cluster knows that a new node has
+    never run anything.
+    """
     known = {
         each.get("uname")
         for each in (*present.configuration.iterfind("nodes/node"), *present.status.iterchildren("node_state"))

@@ -1,7 +1,9 @@
-"""The table `[resources]` of a document as one patch for the present configuration.
+"""Turn the `[resources]` table of a cluster document into one patch for the current CIB.
 
-The lines go in as with `crm configure load update`, and are checked as at a commit. Decided here: what `absent` and `prune` remove, that
-what says the same stays untouched, and that a name which looks misspelt is an error, since nobody reads the warnings of a program.
+The document is the TOML file given to `quorate apply`. Its crm lines are loaded as by `crm configure load update` and
+checked as at a commit. This module adds three rules. It decides which objects `absent` and `prune` remove. It leaves an
+object untouched if its meaning does not change. It treats a name that looks misspelt as an error, because nobody reads
+the warnings of an automated run.
 """
 
 from __future__ import annotations
@@ -36,7 +38,8 @@ from .document import Document, Resources
 from .operator_state import put_node, set_roles
 
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
-BORN_WITH = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))  # any other value of these is the operator's
+# Properties that a new cluster starts with. Any other value was set by the operator.
+BORN_WITH = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
 _OPTIONS = ("property", "rsc_defaults", "op_defaults")
 _HOLDERS = ("group", "clone", "ms", "promotable", "bundle")
 _PEOPLE = ("user", "acl_target", "acl_group")
@@ -44,18 +47,17 @@ _LINE = re.compile(r"line (\d+): (.*)", re.DOTALL)
 
 
 class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
-    """A change of the CIB that a document asks for. `patch`: b"" for none. `result`: the document afterwards. `cleared`: (node, attribute)
-    that hold until a reboot, and are to go."""
+    """A change to the CIB that a document asks for."""
 
-    result: Cib
-    patch: bytes = b""
-    lines: tuple[str, ...] = ()
-    cleared: tuple[tuple[str, str], ...] = ()
+    result: Cib  # The CIB after the change.
+    patch: bytes = b""  # Empty if the configuration does not change.
+    lines: tuple[str, ...] = ()  # The diff to show to the user.
+    cleared: tuple[tuple[str, str], ...] = ()  # The transient attributes to delete, as (node, attribute).
     warnings: tuple[str, ...] = ()
 
 
 class _ApplySession(Session):
-    """A session of the shell on a document in memory. What it would print is kept."""
+    """A crm shell session on an in-memory CIB that collects its notes instead of printing them."""
 
     def __init__(self, call: Invocation, present: Cib) -> None:
         super().__init__(call)
@@ -69,14 +71,17 @@ class _ApplySession(Session):
         self.notes.append(text)
 
     def info(self, text: str) -> None:
-        """The difference shows what else has changed."""
+        """Discard the message: the diff already shows what else has changed."""
 
 
 def change(
     call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool
 ) -> ResourceChange:
-    """Work out the change of the CIB that a document asks for. `nodes`: the ids of those that the cluster will have; some may not be in the
-    configuration yet. Raises CommandFailed."""
+    """Compute the change to the CIB that a document asks for.
+
+    `nodes` maps the name of each node that the cluster will have to its id. Some of them may not be in the
+    configuration yet. Raises CommandFailed.
+    """
     session = _ApplySession(call, present)
     staged = session.staged
     coming = _add_nodes(staged, nodes)
@@ -110,7 +115,10 @@ def change(
 
 
 def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
-    """Add the elements of new nodes, so that lines may name them. Otherwise a new node gets its element when it joins."""
+    """Add an element for each new node, so that crm lines can refer to it, and return the added elements.
+
+    Normally a new node gets its element only when it joins.
+    """
     known, holder = staged.node_names(), section(staged.configuration, "nodes")
     added = [
         etree.SubElement(holder, "node", id=str(id), uname=name) for name, id in nodes.items() if name not in known
@@ -120,7 +128,7 @@ def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
 
 
 def _without(cib: Cib, coming: list[Element], named: list[Element]) -> bytes:
-    """The configuration as text, without the new nodes of which no line says anything."""
+    """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in `named`)."""
     unnamed = {node.get("uname") for node in coming if node not in named}
     configuration = cib.copy().configuration if unnamed else cib.configuration
     for node in configuration.findall("nodes/node"):
@@ -130,7 +138,10 @@ def _without(cib: Cib, coming: list[Element], named: list[Element]) -> bytes:
 
 
 def _placed(document: Document, text: str, line: int | None = None) -> str:
-    """A message with the file, and the line as it is counted there. `text` may begin with its line in the crm text."""
+    """Prefix a message with the document's file name and the line number in that file.
+
+    `text` may begin with "line N: ", counted within the crm text. That number overrides `line`.
+    """
     if found := _LINE.fullmatch(text):
         line, text = int(found[1]), found[2]
     above = document.resources.lines_above
@@ -143,11 +154,14 @@ def _placed(document: Document, text: str, line: int | None = None) -> str:
 
 
 def _stage(session: _ApplySession, wanted: Resources) -> tuple[tuple[str, str], ...]:
-    """Gives the attributes to clear. Raises LanguageError."""
+    """Apply the `[resources]` table to the session's staged CIB.
+
+    Return the transient attributes to delete, as (node, attribute). Raises LanguageError.
+    """
     staged = session.staged
     lines = [
         msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, wanted.crm)
-    ]  # they are the document's own
+    ]  # comments belong to the document and are not stored in the CIB
     named = named_objects(lines) | {
         (each.tag, each.get("id") or "") for line in lines for each in _inside_xml(staged, line)
     }
@@ -183,12 +197,15 @@ def _parsed(staged: StagedCib, line: LoadedLine) -> Element:
 
 
 def _inside_xml(staged: StagedCib, line: LoadedLine) -> list[Element]:
-    """A group that is written as XML brings its members along."""
+    """Return the resources nested in an `xml` line. A group written as XML also defines its members."""
     return list(_parsed(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.words[0] == "xml" else []
 
 
 def _remove(staged: StagedCib, wanted: Resources, named: set[tuple[str, str]]) -> None:
-    """What a group or a clone holds goes with it, unless the document defines it."""
+    """Delete the objects that `absent` and `prune` select.
+
+    The members of a group or clone are deleted with it, unless the document defines them.
+    """
     there = [each for each in objects(staged.configuration) if each.keyword != "node"]
     if node := next(
         (name for name in staged.node_names() if name in wanted.absent and all(each.id != name for each in there)), None
@@ -196,14 +213,16 @@ def _remove(staged: StagedCib, wanted: Resources, named: set[tuple[str, str]]) -
         raise LanguageError(f"resources.absent: {node} is a node", remedy="leave it out of [[nodes]] to remove it")
     going = [each for each in there if (each.keyword, each.id) not in named and _goes(each, wanted)]
     for each in going:
-        if each.keyword in _PEOPLE:  # their names may also be those of resources
+        if each.keyword in _PEOPLE:  # delete by element, because a resource may have the same name
             detached(each.element)
     delete(staged.configuration, [each.id for each in going if each.keyword not in _PEOPLE])
     staged.cib.touch()
 
 
 def _goes(found: Object, wanted: Resources) -> bool:
-    """Whether the document removes an object. Properties and defaults are pruned pair by pair."""
+    """Return whether the document removes an object. Properties and defaults are pruned separately, one nvpair at a
+    time.
+    """
     if found.id in wanted.absent or any(
         each.get("id") in wanted.absent for each in found.element.iterancestors(*CONTAINERS)
     ):
@@ -212,8 +231,10 @@ def _goes(found: Object, wanted: Resources) -> bool:
 
 
 def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]) -> None:
-    """Take members out of their former groups and clones. A member may go from one group of the document to another one, in whichever order
-    their lines stand."""
+    """Take members out of their previous groups and clones.
+
+    This lets a member move from one group of the document to another, regardless of the order of their lines.
+    """
     for line in (each for each in lines if each.keyword in _HOLDERS):
         for inner in _inside_xml(staged, line):
             if (former := staged.cib.configured(inner.get("id") or "")) is not None:
@@ -233,7 +254,10 @@ def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]
 
 
 def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
-    """What no line names gets its default again. Agents keep their own data in other sets of properties, so these stay."""
+    """Reset the properties and defaults that no crm line sets.
+
+    Other property sets are left alone, because agents keep their own data in them.
+    """
     named: dict[str, set[str | None]] = {PROPERTY_SET: set()}
     for line in (each for each in lines if each.keyword in _OPTIONS):
         ((_, name),) = named_objects([line])
@@ -250,24 +274,29 @@ def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
 
 
 def is_the_clusters(pair: Element) -> bool:
-    """A property that the cluster writes itself."""
+    """Return whether an nvpair is a property that the cluster writes itself."""
     return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) in BORN_WITH
 
 
-# Whether two elements say the same, so that the one in the cluster can stay as it is.
-# crm, pcs and crm_resource give other ids to the same things, and write them in another order. Neither counts here, nor do comments and
-# empty sets. The order of members, of rules and of several sets of one kind counts.
+# Comparison of elements by meaning, so that an equivalent element in the cluster can stay as it is. crm, pcs and
+# crm_resource generate different ids for the same things and write them in a different order. The comparison ignores
+# both, as well as comments and empty sets. The order of members, of rules and of several sets of the same kind does
+# matter.
 
 
 _UNORDERED = ("nvpair", "op")
 _SETS = ("meta_attributes", "instance_attributes", "utilization", "operations")
 
+# The canonical form of an element: its tag, its sorted attributes and its children.
 Meaning = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
 
 
 def _keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
-    """Put back the objects whose meaning has not changed. `objects`: each as it was, and as it is in `cib`. Those that say the same become
-    what they were, if their ids are still free."""
+    """Restore the original XML of each object whose meaning has not changed, provided that its original ids are still
+    free.
+
+    `objects` holds pairs of the original element and its counterpart in `cib`.
+    """
     cib.touch()
     taken = set(cib.ids())
     referenced = {each.get("id-ref") or "" for each in cib.configuration.iterfind(".//*[@id-ref]")}
@@ -278,13 +307,16 @@ def _keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None
 
 
 def _says_the_same(old: Element, new: Element, referenced: Container[str]) -> bool:
-    """Whether two objects mean the same. Of members only the names count: they are objects of their own. `referenced`: ids that something
-    refers to; these count."""
+    """Return whether two objects have the same meaning.
+
+    Members are compared by name only, because they are separate objects. Ids are ignored unless they are in
+    `referenced`, the ids that an `id-ref` points to.
+    """
     return _meaning(old, referenced) == _meaning(new, referenced)
 
 
 def _put_back(old: Element, new: Element) -> None:
-    """Make `new`, which says the same as `old`, a copy of it. Its members stay what they are."""
+    """Turn `new` into a copy of the equivalent element `old`, but keep the members of `new`."""
     inside = iter(members(new))
     children = [next(inside) if child.tag in RESOURCE_TAGS else copy.deepcopy(child) for child in old]
     new.attrib.clear()
@@ -293,7 +325,7 @@ def _put_back(old: Element, new: Element) -> None:
 
 
 def _own_ids(element: Element) -> set[str]:
-    """The ids of what is in an object, without its members."""
+    """Return the ids of the elements inside an object, excluding its members."""
     return {
         id for child in element.iterchildren(etree.Element) if child.tag not in RESOURCE_TAGS for id in taken_ids(child)
     }
@@ -318,14 +350,16 @@ def _meaning(element: Element, referenced: Container[str]) -> Meaning:
 
 
 def _place(child: Meaning) -> tuple[str, str, str]:
-    """The key by which a child is sorted. Of two pairs with one name the first one counts, so these keep their order."""
+    """Return the sort key of a child. Two nvpairs with the same name keep their order, because the first one wins."""
     tag, attributes, _ = child
     values = dict(attributes) if tag in _UNORDERED else {}
     return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"
 
 
 def _checked(session: _ApplySession, document: Document, force: bool) -> list[str]:
-    """The warnings. Raises CommandFailed with the errors."""
+    """Check the staged configuration and return the warnings. Raises CommandFailed with the errors, unless `force` is
+    set.
+    """
     staged = session.staged
     errors: list[str] = []
     warnings = [_placed(document, note) for note in session.notes]
@@ -339,14 +373,19 @@ def _checked(session: _ApplySession, document: Document, force: bool) -> list[st
 
 
 def _is_new(staged: StagedCib, name: str, text: str) -> bool:
-    """What somebody has accepted before does not stop each later change of the same object."""
+    """Return whether the finding `text` is about something that the object `name` did not already have.
+
+    A name that was accepted earlier must not block every later change to the same object.
+    """
     known = find(staged.original.configuration, name)
     return known is None or not any(f"'{pair.get('name')}'" in text for pair in known.element.iter("nvpair"))
 
 
 def _running_and_removed(staged: StagedCib, now: int, force: bool) -> Iterator[str]:
-    """Refuse to remove a running resource, or with `force` warn of it. Without its definition a resource is stopped in any order, and in
-    maintenance not at all."""
+    """Refuse to remove a running resource, or yield a warning if `force` is set.
+
+    A resource without a definition is stopped in arbitrary order, and in maintenance mode it is not stopped at all.
+    """
     removed = staged.removed_resources()
     ws = unpack(staged.original.copy().root, now) if removed else None
     running = [name for name in removed if ws is not None and resources.where(ws, name)]

@@ -1,7 +1,11 @@
-"""The settings of a document: as the next ones of a running cluster (nodes, links, times, quorum, arbiters), and as this machine's file.
+"""Apply the settings in a cluster document (the TOML file given to `quorate apply`).
 
-The document gives the same quorate.toml on every machine, also on one that joins later. So nothing is taken over from the cluster in
-silence: an id or a number that differs is refused. What needs steps on the machines is left to the command that knows them.
+The settings are either proposed to a running cluster (nodes, links, timing, quorum, arbiters) or written to this
+machine's quorate.toml.
+
+A document must produce the same quorate.toml on every machine, including one that joins later. Therefore nothing is
+silently adopted from the cluster: a node id or link number that differs is refused. A change that needs steps on the
+machines is left to the dedicated command.
 """
 
 from __future__ import annotations
@@ -36,11 +40,13 @@ from .document import Document
 
 
 def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agreed | None:
-    """The next settings of the cluster. None: the cluster has these settings. `here`: the nodes that run. Raises CommandFailed with what a
-    document cannot change."""
+    """Return the settings to propose to the cluster, or None if it already has them.
+
+    Raises CommandFailed if the settings differ in a way that a document cannot change.
+    """
     agreed = msgspec.structs.replace(Agreed.of(wanted), epoch=present.epoch, identity=present.identity)
     agreed = _reveal_urls(agreed, present)
-    if not wanted.watchdog.device:  # each machine may name its own
+    if not wanted.watchdog.device:  # each machine may configure its own device
         agreed = msgspec.structs.replace(agreed, watchdog_ms=present.watchdog_ms)
     if sorted(agreed.links, key=lambda link: link.number) == sorted(present.links, key=lambda link: link.number):
         agreed = msgspec.structs.replace(agreed, links=present.links)
@@ -55,7 +61,10 @@ def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agree
 
 
 def _reveal_urls(wanted: Agreed, present: Agreed) -> Agreed:
-    """Give the arbiters' URLs that `--export` has masked their present secrets. Raises CommandFailed for one that has none."""
+    """Restore the secrets in arbiter URLs that `--export` masked, using the current settings.
+
+    Raises CommandFailed if no secret is known for a masked URL.
+    """
     stored = {arbiter.name: arbiter.options for arbiter in present.arbiters}
     arbiters = []
     for arbiter in wanted.arbiters:
@@ -71,14 +80,17 @@ def _reveal_urls(wanted: Agreed, present: Agreed) -> Agreed:
 
 
 def _other_watchdog(present_ms: int, wanted_ms: int) -> Iterator[str]:
-    """The objection to a document with another watchdog than the cluster's. Its device is a machine's own, and all nodes must have one at
-    the same time."""
+    """Yield an objection if the document's watchdog timeout differs from the cluster's.
+
+    A document cannot change it: the device is a per-machine setting, and all nodes must have one at the same time.
+    """
     if wanted_ms != present_ms:
         now = f"{present_ms} ms" if present_ms else "none"
         yield f"the document has a watchdog of {wanted_ms} ms, and the cluster {now}; edit quorate.toml on all nodes, and restart them"
 
 
 def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
+    """Yield an error message for each difference that a document is not allowed to apply."""
     ids = {node.name: node.id for node in present.nodes}
     for node in agreed.nodes:
         former = present.name_of(node.id)
@@ -100,37 +112,37 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
     yield from _other_watchdog(present.watchdog_ms, agreed.watchdog_ms)
 
 
-# `quorate apply --local`: this machine's quorate.toml from a document.
-# A machine on which quorate has never run gets the whole file. A node of a cluster gets only the keys that are its own, such as
-# directories and `[console]`: the cluster writes the rest. Keys of its own that the document does not name stay as they are.
+# `quorate apply --local` writes this machine's quorate.toml from a document. A machine on which quorate has never run
+# gets the whole file. A cluster node gets only the per-machine keys, such as directories and `[console]`, because the
+# cluster writes the rest. Per-machine keys that the document does not set stay as they are.
 
 
 _OF_CLUSTER = (*SHARED, "quorum", "nodes", "links", "arbiters")
 
 
 class NodeSetup(msgspec.Struct, frozen=True, kw_only=True):
-    """What a program needs to know to set up a node. `has_joined`: it has been a member of a cluster with quorum."""
+    """The facts that an automation tool needs in order to set up a node."""
 
     node: str
     nodes: tuple[str, ...]
     file: str
     key_file: str
     has_key: bool
-    has_joined: bool
+    has_joined: bool  # The node has been a member of a cluster that had quorum.
     is_running: bool
 
 
 class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
-    """The planned change of this machine's quorate.toml. `lines`: the difference; none: the file stays."""
+    """The planned change to this machine's quorate.toml."""
 
     machine: NodeSetup
-    text: str
-    lines: tuple[str, ...]
+    text: str  # The new content of the file.
+    lines: tuple[str, ...]  # The diff. Empty if the file does not change.
     warnings: tuple[str, ...]
 
 
 def plan_file(call: Invocation, document: Document, node: str | None, *, force: bool) -> FilePlan:
-    """Changes nothing. Raises CommandFailed, SettingsError."""
+    """Plan the change to this machine's quorate.toml without writing anything. Raises CommandFailed, SettingsError."""
     if document.settings is None:
         raise CommandFailed(
             Exit.CONFIG, f"{document.source} has no settings for this machine; add cluster, [[nodes]] and [[links]]"
@@ -180,7 +192,7 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
 
 
 def write_file(found: FilePlan) -> None:
-    """Write this machine's quorate.toml. The former file is kept as *.old. Raises CommandFailed."""
+    """Write this machine's quorate.toml, keeping the previous file as *.old. Raises CommandFailed."""
     path = Path(found.machine.file)
     try:
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
@@ -192,7 +204,7 @@ def write_file(found: FilePlan) -> None:
 
 
 def not_applied(document: Document, present: Settings) -> Iterator[str]:
-    """A warning where keys of this machine differ from the document."""
+    """Yield a warning if this machine's per-machine keys differ from the document."""
     path = Path(present.source)
     old = text_of_file(path.read_bytes(), str(path))
     before, after = values_of(old), values_of(_with_values(old, _own(document)))
@@ -205,6 +217,7 @@ def _own(document: Document) -> Raw:
 
 
 def _of_member(document: Document, present: Settings, old: str, node: str | None) -> str:
+    """Return the new quorate.toml of an existing cluster node: `old` with the document's per-machine keys set."""
     assert document.settings is not None
     if node not in (None, present.node):
         raise CommandFailed(Exit.CONFIG, f"this machine is the node {present.node}, not {node}; correct the name")
@@ -215,7 +228,7 @@ def _of_member(document: Document, present: Settings, old: str, node: str | None
 
 
 def _has_joined(settings: Settings) -> bool:
-    """Whether the node keeps settings that were agreed."""
+    """Return whether the node has stored settings that the cluster agreed on."""
     return _exists(Path(settings.state_dir, "settings"))
 
 
@@ -231,7 +244,10 @@ def _exists(path: Path) -> bool:
 
 
 def _this_node(wanted: Settings, given: str | None, present: Settings | None) -> str:
-    """The name of this machine's node: as it was said, or as before; else by the machine's name, or by its addresses."""
+    """Return the node name of this machine.
+
+    Try, in this order: the requested name, the name in the existing file, the host name, and the machine's addresses.
+    """
     names = [each.name for each in wanted.nodes]
     if given is not None and given not in names:
         raise CommandFailed(
@@ -247,7 +263,9 @@ def _this_node(wanted: Settings, given: str | None, present: Settings | None) ->
 
 
 def _fitting(call: Invocation, document: Document, settings: Settings, force: bool) -> Iterator[str]:
-    """Check before the first start whether the machine has its addresses and the agents. Gives warnings, and raises CommandFailed."""
+    """Check, before the first start, that this machine has its addresses and the agents. Yield warnings. Raises
+    CommandFailed.
+    """
     if settings.engine != "heartbeat":
         remedy = "write them with `quorate init --engine corosync`, and start the nodes first"
         raise CommandFailed(Exit.CONFIG, f"a document does not bring Corosync's file and key; {remedy}")
@@ -267,7 +285,10 @@ def _fitting(call: Invocation, document: Document, settings: Settings, force: bo
 
 
 def _with_values(text: str, values: Raw, gone: tuple[str, ...] = ()) -> str:
-    """The text of a TOML file with these values set. Comments and other keys stay. `gone`: keys that are only as `values` has them."""
+    """Return the text of a TOML file with `values` set, preserving comments and other keys.
+
+    The keys in `replaced` are not merged: they get exactly the value in `values`, or are deleted.
+    """
     file, before = tomlkit.parse(text), values_of(text)
     for key in gone:
         if key in before and before[key] != values.get(key):

@@ -1,8 +1,10 @@
-"""Where a command reads and writes: the live cluster, or a CIB in a file (CIB_file, CIB_shadow).
+"""Backends through which a command reads and writes the CIB: the live cluster, or a file (CIB_file, CIB_shadow).
 
-A shadow configuration counts before CIB_file, which then stands for the cluster behind it. CIB_user names the user whose
-permissions count. One protocol for both, so that every administrative action in `tools/commands` is written once. What only a running
-cluster can do (fencing, waiting, cleaning up) raises CommandFailed(102) offline.
+CIB_shadow takes precedence over CIB_file, which then represents the cluster behind the shadow configuration. CIB_user
+names the user whose permissions apply.
+
+Both backends implement one protocol, so every administrative action in `tools/commands` is written only once. Offline,
+an operation that needs a running cluster (fencing, waiting, cleanup) raises CommandFailed(102).
 """
 
 from __future__ import annotations
@@ -21,25 +23,25 @@ from ..failure import CommandFailed, Exit
 from ..invocation import STDIN, Invocation
 
 _SHADOWS_OF_ADMINISTRATORS = "/var/lib/pacemaker/cib"
-_SHADOWS_BEFORE = "/var/lib/quorate/shadow"  # of quorate's first releases: what lies there is still used
+_SHADOWS_BEFORE = "/var/lib/quorate/shadow"  # from quorate's first releases; files there are still used
 _ADMINISTRATORS = ("root", "hacluster")
 
 
 class Backend(Protocol):
-    """All methods raise CommandFailed with Pacemaker's exit code."""
+    """Access to a CIB and, if it is live, to its cluster. Every method raises CommandFailed with Pacemaker's exit code."""
 
     live: bool
 
     def local_node(self) -> str:
-        """Name of this node ("" when it cannot be known)."""
+        """Return the name of this node, or "" if it cannot be determined."""
 
     def cib(self) -> Cib:
-        """The whole document, the caller's own copy."""
+        """Return a copy of the whole CIB, which the caller may modify."""
 
     def query(
         self, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = True
     ) -> bytes | None:
-        """The XML asked for; None when there is no such thing."""
+        """Return the requested XML, or None if nothing matches."""
 
     def change(
         self,
@@ -51,10 +53,12 @@ class Backend(Protocol):
         allow_create: bool = False,
         forced: bool = False,
     ) -> None:
-        """One CIB operation (`model.cib.KINDS`), all or nothing."""
+        """Execute one CIB operation (see `model.cib.KINDS`) atomically."""
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
-        """Facts that are not in the CIB: fencing history, links, banners, rights."""
+        """Return the state that is not in the CIB: fencing history, links, banners, and permissions to run resources
+        and fence.
+        """
 
     def set_attribute(
         self,
@@ -68,13 +72,15 @@ class Backend(Protocol):
         private: bool = False,
         delay_ms: int = 0,
     ) -> None:
-        """A transient node attribute; value None deletes."""
+        """Set a transient node attribute, or delete it if `value` is None."""
 
     def attributes(self, name: str, *, node: str | None = None) -> tuple[protocol.AttributeValue, ...]:
-        """Values of a transient attribute; node None: this node, "": all nodes."""
+        """Return the values of a transient attribute. `node` is None for this node and "" for all nodes."""
 
     def request(self, kind: str, *, timeout: float = 30.0, **fields: object) -> protocol.Reply:
-        """Any other request of `model.messages.protocol` by its tag. Ids are added where the request has one."""
+        """Send any other request of `model.messages.protocol`, selected by its tag. A request id is added if the
+        request has one.
+        """
 
     def close(self) -> None: ...
 
@@ -84,7 +90,9 @@ def is_offline(call: Invocation) -> bool:
 
 
 def _shadow_dirs(call: Invocation) -> tuple[str, ...]:
-    """Where shadow configurations may lie; new ones are made in the first place, which is Pacemaker's."""
+    """Return the directories that may hold shadow configurations. New ones are created in the first, which Pacemaker
+    also uses.
+    """
     given = call.environ.get("CIB_shadow_dir")
     if given:
         return (call.path(given),)
@@ -103,7 +111,9 @@ def _shadow_dirs(call: Invocation) -> tuple[str, ...]:
 
 
 def shadow_path(call: Invocation, name: str) -> str:
-    """The file of a shadow configuration, or where it would be made. Names that leave the directory are refused."""
+    """Return the path at which a shadow configuration exists or would be created. Refuse a name that escapes the
+    directory.
+    """
     file = f"shadow.{name}"
     if not name or name.startswith(".") or not is_name(file):
         raise CommandFailed(Exit.USAGE, f"{name!r} cannot be the name of a shadow configuration")
@@ -112,24 +122,24 @@ def shadow_path(call: Invocation, name: str) -> str:
 
 
 def shadow_names(call: Invocation) -> list[str]:
-    """All shadow configurations that there are."""
+    """Return the sorted names of all shadow configurations."""
     found: set[str] = set()
     for directory in _shadow_dirs(call):
         try:
             found.update(name.removeprefix("shadow.") for name in os.listdir(directory) if name.startswith("shadow."))
-        except OSError:  # no directory, or another user's: no shadow configuration that could be used
+        except OSError:  # the directory is missing or belongs to another user, so it has nothing usable
             continue
     return sorted(found)
 
 
 def _acting_user(call: Invocation) -> str:
-    """Whose permissions count: the caller's, or those of CIB_user, which only an administrator may name."""
+    """Return the user whose permissions apply: the caller, or CIB_user if the caller is an administrator."""
     named = call.environ.get("CIB_user", "")
     return named if named and call.user in ("", *_ADMINISTRATORS) else call.user
 
 
 def groups_of(user: str) -> tuple[str, ...]:
-    """The groups of a user of this machine, for permissions given to groups."""
+    """Return the groups of a local user, for ACLs that are granted to groups."""
     try:
         ids = os.getgrouplist(user, pwd.getpwnam(user).pw_gid)
     except KeyError:
@@ -145,6 +155,7 @@ def _group_name(id: int) -> str | None:
 
 
 def open_backend(call: Invocation) -> Backend:
+    """Return the backend that the command's environment selects."""
     if is_offline(call):
         from .offline import OfflineBackend
 

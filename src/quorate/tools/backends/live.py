@@ -1,4 +1,4 @@
-"""The running cluster, through the manager of this node."""
+"""The backend for a running cluster. It sends requests to this node's manager daemon."""
 
 from __future__ import annotations
 
@@ -27,6 +27,8 @@ _REQUESTS: dict[str, type[Any]] = {
 
 
 class LiveBackend:
+    """The `Backend` that talks to the manager of this node."""
+
     live = True
 
     def __init__(
@@ -39,8 +41,11 @@ class LiveBackend:
         wire: Wire | None = None,
         words: Sequence[str] = (),
     ) -> None:
-        """Make the backend for the manager of this node. `groups`: of the user. `words`: what was typed behind the command's name, for the
-        history."""
+        """Connect to the manager whose socket is in `directory`, unless `wire` already provides a connection.
+
+        `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
+        configuration history.
+        """
         self._connection: Wire = wire or Connection(directory, client=client, user=user)
         self._groups = groups
         self._typed = (client, words)
@@ -87,6 +92,7 @@ class LiveBackend:
         return pretty_xml(data) if pretty else data
 
     def _search(self, xpath: str, no_children: bool, pretty: bool) -> bytes | None:
+        """Evaluate a potentially slow XPath in this process, on a copy of the CIB."""
         from .searching import limited
 
         cib = self.cib()
@@ -105,7 +111,7 @@ class LiveBackend:
         allow_create: bool = False,
         forced: bool = False,
     ) -> None:
-        from ..masks import typed  # who only looks needs none of it
+        from ..masks import typed  # imported late, because read-only commands do not need it
 
         if xpath is not None and not paths.is_quick(xpath):
             from .searching import by_ids

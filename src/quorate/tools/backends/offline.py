@@ -1,11 +1,12 @@
-"""A configuration in a file: read when first needed, written back after each change.
+"""The backend for a CIB in a file. The file is read when first needed and written back after each change.
 
-It is written in place, because whoever gave it may read on through a descriptor that is open (pcs does); the whole new
-text is on the disk beside it until that is done. The file may be a pipe (`crm_mon_no_validation` gives CIB_file so): it
-is read once and never sought in. The name `-` stands for standard input, which is only read.
+The file is rewritten in place, because the caller may keep reading it through an open descriptor (pcs does). Until that
+write is complete, a full copy of the new text is kept on disk next to it. The file may be a pipe
+(`crm_mon_no_validation` passes CIB_file that way), so it is read once, without seeking. The name `-` means standard
+input, which is read-only.
 
-Access control lists count only for a user that CIB_user names: who runs a command on a file of his own may read and
-write it anyway.
+ACLs apply only if CIB_user names a user: anyone who runs a command on their own file can read and write that file
+anyway.
 """
 
 from __future__ import annotations
@@ -26,10 +27,15 @@ from .searching import limited
 
 
 class OfflineBackend:
+    """The `Backend` that works on a CIB file or a shadow configuration."""
+
     live = False
 
     def __init__(self, call: Invocation, path: str, groups: tuple[str, ...] = (), *, shadow: str = "") -> None:
-        """Make the backend for a file. `groups`: of CIB_user. `shadow`: the name of the shadow configuration that the file holds."""
+        """Create the backend for the file at `path`.
+
+        `groups` are the groups of CIB_user. `shadow` is the name of the shadow configuration, if the file holds one.
+        """
         self._call = call
         self.path = path
         self._shadow = shadow
@@ -43,7 +49,9 @@ class OfflineBackend:
         self._cib = None
 
     def local_node(self) -> str:
-        """The name of this node, as Pacemaker's tools do without a cluster: the name given for agents, else the host's."""
+        """Return the node name that is passed to agents, or else the host name, as Pacemaker's tools do without a
+        cluster.
+        """
         return self._call.environ.get("OCF_RESKEY_CRM_meta_on_node") or socket.gethostname()
 
     def _document(self) -> Cib:
@@ -56,7 +64,7 @@ class OfflineBackend:
     def _read(self) -> bytes:
         if self.path == STDIN:
             data = self._call.read_input()
-            self._call.read_input = lambda: data  # for who opens it once more
+            self._call.read_input = lambda: data  # in case the command opens another backend
             return data
         try:
             with open(self.path, "rb") as file:
@@ -72,7 +80,7 @@ class OfflineBackend:
             ) from None
 
     def _visible(self) -> Cib:
-        """What the user that CIB_user names may read; else all."""
+        """Return the part of the CIB that CIB_user may read, or the whole CIB if CIB_user is not set."""
         document = self._document()
         if self._acting is None:
             return document
@@ -93,7 +101,7 @@ class OfflineBackend:
         return text
 
     def _parse(self, data: bytes) -> Cib:
-        """Parse the file's CIB. A damaged file may be looked at as far as it can be read, with a warning; it is never written over."""
+        """Parse the file's CIB. A damaged file is read as far as possible, with a warning, and is never overwritten."""
         try:
             return Cib.parse(data)
         except CibError as error:
@@ -175,14 +183,15 @@ class OfflineBackend:
         if os.path.exists(self.path):
             os.close(
                 private(self.path, os.O_RDONLY)
-            )  # refuses another user's link before anything is put beside its target
-        spare = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"  # what is left to the user where the power fails in between
+            )  # refuse another user's link before creating anything next to its target
+        # the user can recover from this copy after a power failure
+        spare = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"
         _write_through(spare, "xb", data)
         _write_through(self.path, "r+b" if os.path.exists(self.path) else "wb", data)
         os.unlink(spare)
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
-        """A status that has only what the document says."""
+        """Return a status that contains only the CIB and the node name."""
         document = self._visible()
         return protocol.StatusReply(serial=0, cib=document.serialize() if cib else None, node=self.local_node())
 

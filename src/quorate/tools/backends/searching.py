@@ -1,7 +1,8 @@
-"""Searches that the manager does not do, because they may take long: in the process of who asks, within a time limit.
+"""Run potentially slow XPath searches in the client process, with a time limit, because the manager does not run them.
 
-What a change means is looked for here, too; the cluster gets it by its ids, with the values that the search asked for. If somebody was
-faster, nothing is there any more, as if the search had found nothing.
+The targets of a change are also resolved here. The cluster receives them by id, together with the values that the
+search tested. If another client changed them in the meantime, nothing matches any more, just as if the search had found
+nothing.
 """
 
 from __future__ import annotations
@@ -21,14 +22,17 @@ T = TypeVar("T")
 
 
 def limited(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
-    """The result of `work`. One that takes longer is left behind, and ends with this process. Raises CommandFailed(124) then."""
+    """Return the result of `work`. Raises CommandFailed(124) if it takes longer than `seconds`.
+
+    Work that times out is abandoned in a daemon thread, which stops when this process exits.
+    """
     results: list[T] = []
     errors: list[Exception] = []
 
     def run() -> None:
         try:
             results.append(work())
-        except Exception as error:  # raised again below, where it belongs
+        except Exception as error:  # re-raised below, in the calling thread
             errors.append(error)
 
     thread = threading.Thread(target=run, name="search", daemon=True)
@@ -44,7 +48,10 @@ def limited(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
 
 
 def by_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple[str, str | None, bytes | None] | None:
-    """The operation's kind, XPath and XML with ids instead of the search; None: there is nothing to do."""
+    """Rewrite an operation so that it addresses its targets by id instead of by the XPath `search`.
+
+    Return its kind, XPath and XML, or None if there is nothing to do.
+    """
     try:
         found = limited(lambda: xpath_elements(cib, search))
     except CibError as error:

@@ -1,4 +1,5 @@
-"""Commands that change the settings of a running cluster: each makes the next ones, and all nodes agree on them or nothing changes.
+"""Commands that change the settings of a running cluster.
 
-`proposal` is the way that all of them take; what a change is stands in `model/settings/changes`.
+Each command builds the next settings, and either all nodes agree on them or nothing changes. `proposal` implements the
+procedure that the commands share. The changes themselves are defined in `model/settings/changes`.
 """

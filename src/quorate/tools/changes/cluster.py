@@ -1,4 +1,8 @@
-"""The running cluster as a command of a change reaches it: the manager for what was agreed, the courier for what each node says."""
+"""Access to the running cluster for the commands that change or list its settings.
+
+The local manager provides the settings that the nodes have agreed on (`Agreed`) and accepts changes to them. Individual
+nodes are queried through the peer RPC service (`courier`).
+"""
 
 from __future__ import annotations
 
@@ -23,9 +27,9 @@ from ..node_files import LEAVING_SECONDS, read_settings, who_stays
 from ..peer_requests import ask_peers
 from .fitness import environment_of
 
-ASKING_SECONDS = 30.0  # the nodes try new arbiters, too
+ASKING_SECONDS = 30.0  # includes the time that the nodes need to test new arbiters
 CHANGING_SECONDS = 120.0
-RETURN_SECONDS = 15.0
+RETURN_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
 _POLL_SECONDS = 0.2
 _RETURNING = ("joining", "graced")
 _PASSING = (courier.NOT_UP.code, courier.WENT_AWAY.code)
@@ -33,21 +37,23 @@ _PASSING_CODES = (
     Exit.DISCONNECT,
     Exit.PROTOCOL,
     Exit.UNAVAILABLE,
-)  # no courier, one that ended meanwhile, one without the others
+)  # the peer RPC service is not running, has just exited, or cannot reach its peers
 
 
 class Answers(msgspec.Struct, frozen=True, kw_only=True):
-    """What the nodes have answered about new settings. `found`: by node; `problems`: why a node did not answer. They were asked from
-    `began` to `ended` (wall milliseconds)."""
+    """The nodes' reports on whether they could use proposed settings."""
 
-    found: Mapping[str, Fitness]
-    problems: Mapping[str, str]
-    began: float
-    ended: float
+    found: Mapping[str, Fitness]  # The report of each node that replied.
+    problems: Mapping[str, str]  # For each other node, the reason why it did not reply.
+    began: float  # Wall-clock time at which the query was sent.
+    ended: float  # Wall-clock time at which the query finished.
 
 
 class ChangedCluster:
-    """Every method raises CommandFailed; to make one, SettingsError as well."""
+    """A client for the cluster whose settings are being changed.
+
+    Every method raises CommandFailed. The constructor also raises SettingsError.
+    """
 
     def __init__(self, config: str | None) -> None:
         self.path = config_path(config)
@@ -79,7 +85,7 @@ class ChangedCluster:
             return connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
 
     def answers(self, agreed: Agreed) -> Answers:
-        """What each node that is up says of these settings."""
+        """Ask every online node whether it could use these settings."""
         began = time.time() * 1000
         outcome = ask_all(environment_of(self.settings), Fit(agreed=agreed), self.here)
         problems = {name: answer.problem for name, answer in outcome.answers.items() if answer.problem}
@@ -91,7 +97,7 @@ class ChangedCluster:
         return Answers(found=found, problems=problems, began=began, ended=time.time() * 1000)
 
     def check_gone(self, name: str, force: bool) -> None:
-        """Check that another machine may take the place of this node's: the manager says what is against it."""
+        """Check that another machine may replace the node `name`. The manager reports any objection."""
         self._ask_for(self.agreed, force, replaces=name)
 
     def change(self, agreed: Agreed, force: bool) -> settings_protocol.SettingsReply:
@@ -110,14 +116,14 @@ class ChangedCluster:
         return reply
 
     def write_files(self) -> None:
-        """quorate.toml of every node that is up, from what was agreed."""
+        """Rewrite quorate.toml on every online node from the agreed settings."""
         outcome = ask_all(environment_of(self.settings), Follow(agreed=self.agreed), self.here)
         problems = [f"{name}: {answer.problem}" for name, answer in outcome.answers.items() if answer.problem]
         if problems:
             raise CommandFailed(Exit.ERROR, "\n".join(problems))
 
     def stop(self, name: str) -> None:
-        """Empties another node, and returns when it has left."""
+        """Move all resources off another node, shut it down, and return when it has left the cluster."""
         with self._connection() as connection:
             key = request_id()
             asked = protocol.Shutdown(serial=connection.next_serial(), request=key, node=name)
@@ -130,8 +136,10 @@ class ChangedCluster:
             )
 
     def await_managers(self) -> None:
-        """Wait for the managers that are about to return. A busy node's manager may be absent for a moment. Until it is back, the settings
-        cannot be changed."""
+        """Wait for managers that are about to rejoin.
+
+        The manager of a busy node may be absent for a moment, and the settings cannot be changed until it is back.
+        """
         until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
         while (
             any(each.presence in _RETURNING for each in self.status().nodes)
@@ -141,8 +149,11 @@ class ChangedCluster:
 
 
 def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ...]) -> courier.PeerAnswers:
-    """What these nodes say, all of which are up. Their couriers are started anew after each change: who has just no courier is
-    asked again, for a while."""
+    """Send a request to `nodes`, which must all be online, and return their replies.
+
+    The peer RPC services restart after each change of the settings, so the request is retried for a while if one is
+    briefly unavailable.
+    """
     until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
     while True:
         is_late = time.clock_gettime(time.CLOCK_BOOTTIME) > until
@@ -156,14 +167,18 @@ def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ..
         time.sleep(_POLL_SECONDS)
 
 
-# What the commands list: rows under their names, or JSON; of the running cluster, else of this node's file.
+# Helpers for the listing commands. They print a table or JSON, from the running cluster or else from this node's file.
 
 
 Row = Mapping[str, object]
 
 
 def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | None]:
-    """What was agreed, else what the file says, then with a word about it. Raises SettingsError, CommandFailed."""
+    """Return the agreed settings and the cluster status.
+
+    If they are unavailable, print a notice and return the settings in this node's file, with None as the status. Raises
+    SettingsError, CommandFailed.
+    """
     try:
         cluster = ChangedCluster(config)
         return cluster.agreed, cluster.status()
@@ -175,6 +190,7 @@ def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | N
 
 
 def end_of(link: Link, node: str) -> str:
+    """Return the address or serial device of a node on a link, or "-" if it has none."""
     return (link.devices if isinstance(link, SerialLink) else link.addresses).get(node, "-")
 
 

@@ -1,6 +1,8 @@
-"""What a node says of settings that it does not have yet: its address, port and device, its key, its clock, its arbiters.
+"""Check whether this node could use proposed settings: its address, port and device, its key, its clock and its
+arbiters.
 
-Only what would be new here is tried. Nothing is changed.
+Each node runs these checks on request before the cluster changes its settings, and replies with a `Fitness` report.
+Only what would be new on this node is tested. Nothing is changed.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ from ..setup.check import examine_link, faulty_arbiters
 
 
 def fitness(config: Path, agreed: Agreed) -> Fitness:
+    """Check the proposed settings `agreed` on the node whose quorate.toml is `config`, and return the report."""
     began = time.time()
     objections: list[str] = []
     arbiters: dict[str, str] = {}
@@ -63,7 +66,7 @@ def fitness(config: Path, agreed: Agreed) -> Fitness:
 
 
 def _ends(present: Settings, agreed: Agreed) -> Iterator[str]:
-    """The problems of this node's end of each link that is new or elsewhere."""
+    """Yield the problems with this node's endpoint of each link that is new or has moved."""
     name = agreed.name_of(present.node_id)
     if name is None:
         return
@@ -82,7 +85,9 @@ def _end(link: Link, node: str) -> tuple[object, ...]:
 
 
 def _engine(present: Settings, agreed: Agreed) -> Iterator[str]:
-    """Whether another engine could start here. It would take the links' ports over from the present one."""
+    """Yield the reasons why a different membership engine could not start here. It would take over the links' ports
+    from the current one.
+    """
     if agreed.engine == present.engine:
         return
     if agreed.engine == "heartbeat":
@@ -100,7 +105,7 @@ def _engine(present: Settings, agreed: Agreed) -> Iterator[str]:
 
 
 def _runs_corosync(present: Settings) -> bool:
-    """Whether this node's supervisor does."""
+    """Return whether Corosync runs as a child of this node's supervisor."""
     try:
         supervisor = Path(present.run_dir, "supervisor.lock").read_text(errors="replace").strip()
         children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text(errors="replace").split()
@@ -110,7 +115,11 @@ def _runs_corosync(present: Settings) -> bool:
 
 
 def _arbiters(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]:
-    """What is wrong with those that are new or changed, asked by this node as they would be. `faulty_arbiters` wants a file."""
+    """Test the new or changed arbiters (quorum tie-breakers) as this node would use them, and return the problems by
+    arbiter name.
+
+    The proposed settings are written to a temporary file, because `faulty_arbiters` needs one.
+    """
     changed = [arbiter for arbiter in agreed.arbiters if arbiter not in present.arbiters]
     if not changed:
         return {}
@@ -122,8 +131,11 @@ def _arbiters(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]
 
 
 def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
-    """The fingerprints of the keys of the embedded engine, or of Corosync where it is to come. A running Corosync's key needs no
-    comparison: with another it hears nobody."""
+    """Return the key fingerprints of the embedded engine, or of Corosync if the cluster is switching to it.
+
+    The key of a running Corosync need not be compared: with a different key it would not receive anything from its
+    peers. If the embedded engine's key cannot be read, the error is appended to `objections`.
+    """
     if engine == "corosync":
         return (
             ()
@@ -138,21 +150,24 @@ def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, .
 
 
 def environment_of(settings: Settings) -> dict[str, str]:
-    """The environment in which a client reaches this very node."""
+    """Return the environment in which a client connects to the node that `settings` describes."""
     return {**os.environ, "QUORATE_RUN": settings.run_dir}
 
 
-# Whether a UDP port that was found taken is in a node's way, or taken by this node itself.
-# A link that changes keeps its former socket until all nodes have the new settings, so a port may be the node's own and stand in no file.
-# The kernel lists sockets by inode, and each process its open ones.
+# Finding out whether a busy UDP port is held by this node itself or by another program. A link that is being changed
+# keeps its old socket until all nodes have the new settings, so the node may hold a port that appears in no file. The
+# kernel lists sockets by inode, and lists the open sockets of each process.
 
 
 _ROOT = Path("/proc")
 
 
 def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
-    """Whether a port is held by a process of this node's supervisor, or by Corosync where that is the engine. True also when nobody holds
-    it any more: the former link has just been closed. False where it cannot be known."""
+    """Return whether a port is held by a process under this node's supervisor, or by Corosync if that is the engine.
+
+    Also return True if the port is no longer held, which means that the old link has just been closed. Return False if
+    the holder cannot be determined.
+    """
     wanted = _inodes(address, port)
     if not wanted:
         return True
@@ -166,7 +181,9 @@ def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
 
 
 def _inodes(address: str, port: int) -> set[str]:
-    """The inodes of the sockets that have this port at this address, or at all of them (one for IPv6 may have those of IPv4, too)."""
+    """Return the inodes of the UDP sockets bound to this port, on this address or a wildcard. An IPv6 wildcard may also
+    cover IPv4.
+    """
     packed = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
     places = {f"{_as_listed(each)}:{port:04X}" for each in (packed, bytes(4), bytes(16))}
     found = set()
@@ -180,13 +197,13 @@ def _inodes(address: str, port: int) -> set[str]:
 
 
 def _as_listed(packed: bytes) -> str:
-    """The kernel prints each four bytes as a number of the machine's own byte order."""
+    """Format an address as /proc/net does: every four bytes as one hexadecimal number in host byte order."""
     order = "<" if sys.byteorder == "little" else ">"
     return "".join(f"{word:08X}" for word in struct.unpack(f"{order}{len(packed) // 4}I", packed))
 
 
 def _supervisor(settings: Settings) -> int:
-    """The process id of this node's supervisor; 0 if none has run."""
+    """Return the PID of this node's supervisor, or 0 if none has run."""
     try:
         return int(Path(settings.run_dir, "supervisor.lock").read_text("ascii", "replace"))
     except (OSError, ValueError):
@@ -198,7 +215,9 @@ def _processes() -> Iterator[int]:
 
 
 def _sockets(process: int) -> set[str]:
-    """Inodes. A process that has ended, or is another user's, has none."""
+    """Return the inodes of a process's open sockets. The set is empty if the process has exited or belongs to another
+    user.
+    """
     found = set()
     with contextlib.suppress(OSError):
         for descriptor in os.scandir(_ROOT / str(process) / "fd"):
@@ -215,7 +234,7 @@ def _name(process: int) -> str:
 
 
 def _ancestors(process: int) -> Iterator[int]:
-    """The process itself, its parent, and so on."""
+    """Yield `pid`, then its parent's PID, and so on."""
     while process > 1:
         yield process
         try:

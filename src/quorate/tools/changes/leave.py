@@ -14,7 +14,10 @@ from .proposal import check_removable
 
 
 def see_out(config: Path, name: str, force: bool = False) -> str:
-    """Remove a leaving node, on the node that it has asked. Returns what is against it, "" when it is done."""
+    """Stop the node `name` and remove it from the settings. This runs on the peer that the leaving node asked.
+
+    Return the error message, or "" on success.
+    """
     try:
         cluster = ChangedCluster(str(config))
         agreed = change.node_removed(cluster.agreed, name)

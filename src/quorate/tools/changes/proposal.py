@@ -1,6 +1,9 @@
-"""The way of every change: look at what was agreed, make the next, ask all nodes, show it, have it confirmed, propose it.
+"""The procedure that every change of the cluster-wide settings follows.
 
-Nothing is changed before the last step, and there it is all or nothing: the manager answers when every member uses the new settings.
+A command reads the settings that the nodes have agreed on (`Agreed`) and builds the next ones. This module then has all
+nodes check them, shows the difference, asks for confirmation, and proposes them to the manager.
+
+Nothing changes before the last step, which is atomic: the manager replies when every member uses the new settings.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ _P = ParamSpec("_P")
 
 
 class Wishes(msgspec.Struct, frozen=True, kw_only=True):
-    """What every command of a change can be told."""
+    """The options that all commands that change settings accept."""
 
     yes: bool = False
     dry_run: bool = False
@@ -38,7 +41,9 @@ class Wishes(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) -> Callable[..., int]:
-    """Gives a command the options of every change, and its failures their exit code."""
+    """Decorate a command that changes settings: add the common options, connect to the cluster, and map errors to exit
+    codes.
+    """
 
     @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
     @click.option("-n", "--dry-run", is_flag=True, help="Only show what would change.")
@@ -58,7 +63,9 @@ def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) ->
 
 
 def told(work: Callable[[], int]) -> int:
-    """Run a command's work, and say whatever ends it on standard error, a line for each reason."""
+    """Run `work` and return its exit code. If it fails, print one line per reason on standard error and return the
+    error's exit code.
+    """
     try:
         return work()
     except SettingsError as error:
@@ -91,8 +98,15 @@ def propose(
     before: Callable[[], None] | None = None,
     ignore_files: bool = False,
 ) -> bool:
-    """Whether the cluster works by `agreed` in the end; False after --dry-run, or when somebody says no. Raises CommandFailed with what
-    is against it. `before`: to be done once it is confirmed. `ignore_files`: the change is about what somebody wrote into them."""
+    """Check and show the settings `agreed`, ask for confirmation, and apply them to the cluster.
+
+    Return whether they were applied: False if nothing differs, after --dry-run, or if the user declines. Raises
+    CommandFailed with the objections.
+
+    `before` is called after the confirmation and before the change.
+
+    `ignore_files` allows quorate.toml files that were edited by hand, for a change that adopts such an edit.
+    """
     present = cluster.agreed
     if agreed.says_the_same(present):
         click.echo("Nothing to change: the cluster has these settings.")
@@ -112,7 +126,9 @@ def propose(
 
 
 def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_files: bool = False) -> list[str]:
-    """Asks all nodes about the next settings, and gives the warnings. Raises CommandFailed with what is against them."""
+    """Have all online nodes check the proposed settings, and return the warnings. Raises CommandFailed with the
+    objections.
+    """
     present = cluster.agreed
     if agreed.engine != present.engine and (away := [name for name in present.names if name not in cluster.here]):
         raise CommandFailed(
@@ -129,8 +145,11 @@ def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_file
 
 
 def check_removable(cluster: ChangedCluster, name: str) -> None:
-    """A node that runs is stopped before it is removed, and only a side with quorum can remove it. Raises CommandFailed where the others
-    would have none."""
+    """Check that the cluster keeps quorum without the node `name`.
+
+    A running node is stopped before it is removed, and only a partition with quorum can remove it. Raises CommandFailed
+    if the other nodes would have no quorum.
+    """
     lost = quorum_lost(cluster.agreed, [each for each in cluster.here if each != name])
     if lost:
         away = " and ".join(each for each in cluster.agreed.names if each not in cluster.here)
@@ -139,7 +158,9 @@ def check_removable(cluster: ChangedCluster, name: str) -> None:
 
 
 def _check_quorum(present: Agreed, agreed: Agreed, here: Sequence[str], force: bool) -> None:
-    """Nodes that are new cost nothing: they have no vote before they have come."""
+    """Refuse a change that would lose quorum, unless `force` is set. New nodes are ignored, because they have no vote
+    until they join.
+    """
     known = {node.id for node in present.nodes}
     seated = msgspec.structs.replace(agreed, nodes=tuple(node for node in agreed.nodes if node.id in known))
     staying = {agreed.name_of(node.id) for node in present.nodes if node.name in here} - {None}
@@ -151,7 +172,10 @@ def _check_quorum(present: Agreed, agreed: Agreed, here: Sequence[str], force: b
 
 
 def _objections(answers: Answers, present: Agreed | None, engine: str) -> Iterator[str]:
-    """What the nodes' answers have against a change. `present`: what the files should say; None: whatever they like."""
+    """Yield the objections to a change that follow from the nodes' reports.
+
+    `present` is what each node's quorate.toml should contain, or None to accept any content.
+    """
     yield from (f"{name}: {problem}" for name, problem in answers.problems.items())
     for name, each in answers.found.items():
         yield from (f"{name}: {objection}" for objection in each.objections)
@@ -167,13 +191,13 @@ def _objections(answers: Answers, present: Agreed | None, engine: str) -> Iterat
 
 
 def _unwise(local: Settings, present: Agreed, agreed: Agreed) -> Iterator[str]:
-    """What is allowed, and was not so before."""
+    """Yield the advice against settings that are valid but unwise, if it did not already apply before the change."""
     known = {each.code for each in present.over(local).advice()}
     yield from (in_words(each.what) for each in agreed.over(local).advice() if each.code not in known)
 
 
 def _useless(answers: Answers, agreed: Agreed) -> Iterator[str]:
-    """An arbiter whose votes are counted on, and that a node cannot ask."""
+    """Yield an objection for each voting arbiter (quorum tie-breaker) that a node cannot use."""
     for arbiter in (each for each in agreed.arbiters if each.weight):
         said = {
             name: each.arbiters[arbiter.name] for name, each in answers.found.items() if each.arbiters.get(arbiter.name)
@@ -193,7 +217,10 @@ def _warnings(answers: Answers) -> Iterator[str]:
 
 
 def _apart_ms(found: Fitness, answers: Answers) -> float:
-    """The least by which a node's clock differs from ours. When it was read between question and answer is not known."""
+    """Return a lower bound on the difference between a node's clock and ours.
+
+    The node read its clock at an unknown moment between our request and its reply.
+    """
     return max(found.wall_ms - answers.ended, answers.began + found.took_ms - found.wall_ms, 0)
 
 
@@ -202,7 +229,7 @@ def _clock(name: str, apart_ms: float) -> str:
 
 
 def _strange_keys(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[str]:
-    """The objections to nodes that have no key in common with the first. Each pair of nodes needs one in common."""
+    """Yield an objection for each node that shares no key with the first node. Every pair of nodes needs a common key."""
     known = {name: set(each) for name, each in keys.items() if each}
     first = next(iter(known), "")
     for name, each in known.items():

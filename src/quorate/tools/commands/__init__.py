@@ -1,4 +1,5 @@
-"""One function per administrative action, on a backend; shell, command lines and web share them.
+"""One function per administrative action, working on a `Backend`. The crm shell, the command-line tools and the web
+console share them.
 
-Nothing here prints or parses options: arguments and results are values, mistakes are `CommandFailed`.
+Nothing here prints or parses options: arguments and results are plain values, and errors are raised as `CommandFailed`.
 """

@@ -1,7 +1,7 @@
-"""Running a resource's agent on this machine past the cluster: check, start, stop, promote, demote, validate.
+"""Run a resource's agent on this machine, bypassing the cluster: check, start, stop, promote, demote or validate.
 
-Only OCF and LSB agents; parameters as the configuration has them, with overrides. The agent's output comes back whole,
-bounded; a time limit ends its process group.
+Only OCF and LSB agents are supported. The parameters come from the configuration and can be overridden. The agent's
+output is returned when it has finished, truncated to a size limit. On a timeout, its process group is killed.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ TASKS = {
 
 
 class AgentCall(msgspec.Struct, frozen=True, kw_only=True):
-    """`resource` None: an agent by itself (validate)."""
+    """One action to run with a resource agent."""
 
-    action: str
+    action: str  # A key of `TASKS`.
     standard: str
     provider: str | None
     agent: str
-    resource: str | None
+    resource: str | None  # None when an agent is validated without a resource.
     parameters: dict[str, str]
 
     @property
@@ -50,6 +50,8 @@ class AgentCall(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AgentResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The OCF exit code, standard output and standard error of an agent."""
+
     code: int
     output: str
     errors: str
@@ -57,7 +59,9 @@ class AgentResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str, str], node: str) -> AgentCall:
-    """A clone stands for its first instance. CommandFailed(3) for groups and bundles."""
+    """Build the agent call for a resource, using the first instance of a clone. A group or bundle causes
+    CommandFailed(3).
+    """
     if rsc.kind is ResourceVariant.CLONE and rsc.children and rsc.children[0].kind is ResourceVariant.PRIMITIVE:
         rsc = rsc.children[0]
     if rsc.kind is not ResourceVariant.PRIMITIVE:
@@ -76,7 +80,11 @@ def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str,
 
 
 def run(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level: str = "") -> AgentResult:
-    """CommandFailed(64) when there is no such agent, and (4) when root would validate with one that another user can write."""
+    """Run the agent and return its result.
+
+    Fail with CommandFailed(64) if there is no such agent, and with (4) if root would run validation with an agent that
+    another user can modify.
+    """
     path = _path(call, environ)
     if call.action == "validate":
         try:

@@ -1,7 +1,8 @@
-"""Agents installed on this machine: lists and metadata, without a cluster.
+"""List the agents installed on this machine and read their metadata, without a cluster.
 
-OCF agents stand in OCF_ROOT/resource.d/PROVIDER, then among the project's own; LSB scripts in /etc/init.d; fence agents
-as fence_* beside the system's commands. Metadata comes from the agent itself (LSB: from the comment at its head).
+OCF agents are looked up in OCF_ROOT/resource.d/PROVIDER and then among those that quorate ships. LSB scripts are in
+/etc/init.d. Fence agents are the fence_* programs in the system's command directories. Metadata comes from the agent
+itself or, for an LSB script, from its header comment.
 """
 
 from __future__ import annotations
@@ -33,8 +34,11 @@ def standards() -> list[str]:
 
 
 def folders(environ: Mapping[str, str]) -> Folders:
-    """The folders in which agents are looked for. Of ocf, the distribution's come first, and another OCF_ROOT stands alone; of fence agents
-    the project's own, as the executor looks for them."""
+    """Return the directories to search for agents, in the same order as the executor.
+
+    The distribution's OCF agents come before quorate's own, and a non-default OCF_ROOT is searched alone. quorate's own
+    fence agents come before the system's.
+    """
     root = ocf_root(environ)
     own = (_shipped("resource"),) if root == OCF_ROOT else ()
     return Folders(ocf=(f"{root}/resource.d", *own), fence=(_shipped("fence"), *FENCE_DIRECTORIES), lsb=INIT_DIRECTORY)
@@ -45,14 +49,16 @@ def ocf_root(environ: Mapping[str, str]) -> str:
 
 
 def _shipped(part: str) -> str:
-    """The project's own agents: where the package's data is when installed, in the checkout otherwise (as the executor has it)."""
+    """Return the directory of the agents that quorate ships: in the installed data or else in the source checkout, as
+    in the executor.
+    """
     below = {"resource": "ocf/resource.d", "fence": "fence"}[part]
     found = [place for prefix in prefixes() if (place := prefix / "share" / "quorate" / below).is_dir()]
     return str(found[0] if found else Path(_build.installed_directory()).parents[1] / "agents" / part)
 
 
 def path_of(environ: Mapping[str, str], standard: str, provider: str | None, kind: str) -> str | None:
-    """Where the agent's program is; None: there is none. Units have none."""
+    """Return the path of an agent's executable, or None if there is none, as for a systemd unit."""
     try:
         return program(folders(environ), standard, provider, kind, _is_program)
     except NoSuchAgent:
@@ -60,7 +66,7 @@ def path_of(environ: Mapping[str, str], standard: str, provider: str | None, kin
 
 
 def providers(environ: Mapping[str, str], agent: str | None = None) -> list[str]:
-    """OCF providers, those that have `agent` if one is named."""
+    """Return the OCF providers or, if `agent` is given, only those that provide it."""
     names = {
         name
         for base in folders(environ).ocf
@@ -99,7 +105,7 @@ def _is_program(path: str) -> bool:
 
 
 def _systemd_units() -> list[str]:
-    """The units of a machine that runs systemd, as Pacemaker names them: a service without its suffix."""
+    """Return the systemd units, if systemd is running. As in Pacemaker, a service is named without its suffix."""
     if not os.path.isdir(SYSTEMD_RUNS):
         return []
     found = {
@@ -119,7 +125,10 @@ def _is_unit(kind: str) -> bool:
 
 
 def metadata(environ: Mapping[str, str], agent: str) -> str:
-    """XML of "ocf:heartbeat:IPaddr2", "stonith:fence_xvm", "lsb:name". CommandFailed(105) when there is no such agent."""
+    """Return the metadata XML of an agent such as "ocf:heartbeat:IPaddr2", "stonith:fence_xvm" or "lsb:name".
+
+    An unknown agent causes CommandFailed(105).
+    """
     standard, _, rest = agent.partition(":")
     provider, _, kind = rest.rpartition(":")
     if not kind:

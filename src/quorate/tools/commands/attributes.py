@@ -1,8 +1,10 @@
-"""Node attributes, cluster options and defaults: find, set, delete (crm_attribute's meaning).
+"""Find, set and delete node attributes, cluster options and defaults, with the semantics of crm_attribute.
 
-Permanent ones are nvpairs in the configuration; transient ones go through the cluster's attribute log when there is a
-cluster, and stand in the status section of an offline CIB. Decided here: in which set and under which id a new value is
-stored. Measured on crm_attribute of Pacemaker 2.1.5; deviation: defaults need no node there.
+Permanent attributes are nvpairs in the configuration. Transient attributes go through the attribute log of a live
+cluster, or into the status section of an offline CIB. This module decides in which set, and under which id, a new value
+is stored.
+
+The behaviour was measured on crm_attribute of Pacemaker 2.1.5. Deviation: defaults need no node there.
 """
 
 from __future__ import annotations
@@ -27,13 +29,12 @@ BOOTSTRAP_SET = "cib-bootstrap-options"
 
 
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
-    """Which attributes are meant. `node`: name; needed for the sections nodes and status. `pattern`: a regular
-    expression that must match at the name's beginning; without name and pattern, all."""
+    """The attributes that an operation applies to. With neither `name` nor `pattern`, all attributes match."""
 
     section: str
-    node: str | None = None
+    node: str | None = None  # The node name; needed for the sections nodes and status.
     name: str | None = None
-    pattern: str | None = None
+    pattern: str | None = None  # A regular expression that must match at the start of the name.
     set_id: str | None = None
     pair_id: str | None = None
     utilization: bool = False
@@ -56,12 +57,14 @@ class FoundAttribute(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def promotion_score_name(resource: str) -> str:
-    """The transient attribute that holds the promotion score of a resource. Source: pcmk__promotion_score_name."""
+    """Return the name of the transient attribute that holds a resource's promotion score. Source:
+    pcmk__promotion_score_name.
+    """
     return f"master-{resource}"
 
 
 def find(backend: Backend, selection: Selection) -> list[FoundAttribute]:
-    """All matches in document order. CommandFailed(105) when the node is unknown."""
+    """Return all matching attributes in document order. An unknown node causes CommandFailed(105)."""
     if selection.section == "status" and backend.live and not selection.utilization:
         return _find_transient(backend, selection)
     return list(_pairs(backend, selection))
@@ -75,7 +78,9 @@ def _find_transient(backend: Backend, selection: Selection) -> list[FoundAttribu
 
 
 def set_value(backend: Backend, selection: Selection, value: str) -> None:
-    """Set one attribute, or all that a pattern finds. CommandFailed(109) with the candidates when several match."""
+    """Set one attribute, or all that match a pattern. An ambiguous name causes CommandFailed(109), which lists the
+    candidates.
+    """
     if selection.pattern is not None:
         for found in list(_pairs(backend, selection)):
             set_value(
@@ -115,7 +120,10 @@ def _require_name(selection: Selection) -> None:
 
 
 def delete(backend: Backend, selection: Selection) -> list[FoundAttribute]:
-    """What was deleted, as far as it is known here. CommandFailed(109) when several match and no pattern is given."""
+    """Delete the selected attributes and return them. The list is empty for transient attributes of a live cluster.
+
+    Several matches without a pattern cause CommandFailed(109).
+    """
     if selection.section == "status" and backend.live:
         _require_name(selection)
         backend.set_attribute(
@@ -143,6 +151,8 @@ def _remove(backend: Backend, section: str, found: FoundAttribute) -> None:
 
 
 class SeveralMatch(CommandFailed):
+    """The error for a name that matches more than one attribute. Its output lists the candidates."""
+
     def __init__(self, matches: list[FoundAttribute]) -> None:
         lines = [f"Multiple attributes match name={matches[0].name}"]
         lines += [f"  Value: {m.value} \t(id={m.id})" for m in matches]
@@ -202,7 +212,7 @@ def _pairs(backend: Backend, selection: Selection) -> Iterator[FoundAttribute]:
 def _update_document(
     backend: Backend, selection: Selection, existing: FoundAttribute | None, value: str
 ) -> etree._Element:
-    """The fragment that, merged into its section, sets the value."""
+    """Return the XML fragment that sets the value when it is merged into its section."""
     section = selection.section
     set_tag = "utilization" if selection.utilization else "instance_attributes"
     if section in OPTION_SECTIONS:
@@ -218,7 +228,7 @@ def _update_document(
         if section == "nodes":
             root = etree.Element("nodes")
             parent = etree.SubElement(root, "node", id=node.id)
-            if not node.configured:  # a remote node gets an entry of its own with its first attribute
+            if not node.configured:  # a remote node gets its <node> entry with its first attribute
                 parent.set("type", "remote")
                 parent.set("uname", node.name)
         else:
@@ -237,6 +247,8 @@ def _update_document(
 
 
 def xml_id(text: str) -> str:
-    """Characters that an XML id may not hold become dots. Source: pcmk__xe_set_id as crm_attribute shows it."""
+    """Turn `text` into a valid XML id by replacing forbidden characters with dots. Source: pcmk__xe_set_id, as observed
+    in crm_attribute.
+    """
     cleaned = re.sub(r"[^A-Za-z0-9_.-]", ".", text)
     return cleaned if re.match(r"[A-Za-z_]", cleaned) else f"_{cleaned}"

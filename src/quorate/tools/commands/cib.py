@@ -1,4 +1,4 @@
-"""Actions on the whole configuration: read, change, upgrade, digest, compare."""
+"""Operations on the CIB as a whole, as cibadmin offers them: read, change, upgrade and compute digests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ DANGEROUS = ("erase", "upgrade")
 
 
 def read(backend: Backend, *, section: str | None = None, xpath: str | None = None, no_children: bool = False) -> str:
-    """The XML asked for, indented. CommandFailed(105) when there is none."""
+    """Return the requested XML, indented. Fail with CommandFailed(105) if nothing matches."""
     data = backend.query(section=section, xpath=xpath, no_children=no_children)
     if data is None:
         raise CommandFailed(Exit.NOSUCH, errno_text(Exit.NOSUCH))
@@ -25,7 +25,7 @@ def read(backend: Backend, *, section: str | None = None, xpath: str | None = No
 
 
 def paths(backend: Backend, xpath: str) -> list[str]:
-    """Where each match stands. CommandFailed(105) when there is none."""
+    """Return the path of each element that matches `xpath`. Fail with CommandFailed(105) if nothing matches."""
     try:
         document = backend.cib()
         found = limited(lambda: query_paths(document, xpath))
@@ -52,14 +52,16 @@ def change(
     allow_create: bool = False,
     forced: bool = False,
 ) -> None:
-    """One operation. What could destroy a configuration needs `forced` (107)."""
+    """Execute one CIB operation. An operation that could destroy the configuration requires `forced` (exit code 107
+    otherwise).
+    """
     if kind in DANGEROUS and not forced:
         raise CommandFailed(Exit.UNSAFE, UNSAFE)
     backend.change(kind, section=section, xpath=xpath, xml=xml, allow_create=allow_create, forced=forced)
 
 
 def failed_document(kind: str, xml: bytes) -> str:
-    """What cibadmin prints of an object that was there already."""
+    """Return the <failed> document that cibadmin prints for an object that already exists."""
     root = etree.Element("failed")
     element = parse_fragment(xml)
     entry = etree.SubElement(
@@ -80,7 +82,7 @@ def disk_digest(xml: bytes) -> str:
 
 
 def versioned_digest(xml: bytes) -> tuple[str, str]:
-    """Feature set and digest."""
+    """Return the feature set and the digest of a CIB."""
     root = parse_fragment(xml)
     return root.get("crm_feature_set", ""), document_digest(root)
 
@@ -94,8 +96,11 @@ def empty(schema: str | None = None) -> str:
 
 
 def upgrade(backend: Backend) -> None:
-    """Bring the configuration to today's schema, with the defaults that an old one has among the cluster options. Each step leaves a
-    configuration with the same meaning, should the next one fail."""
+    """Upgrade the configuration to the current schema, including the defaults that an old one keeps among the cluster
+    options.
+
+    Each step preserves the meaning of the configuration, in case the next step fails.
+    """
     for step in moved(backend.cib()):
         backend.change(step.kind, section=step.section, xml=step.xml, allow_create=step.allow_create)
     backend.change("upgrade", forced=True)

@@ -1,4 +1,6 @@
-"""The constraints of a resource: which bear on it (crm_resource --constraints), and those that move or ban it."""
+"""List the constraints that affect a resource (crm_resource --constraints), and manage the constraints that move or ban
+it.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +25,8 @@ from ..monitor.words import iso
 
 
 class NodePreference(msgspec.Struct, frozen=True, kw_only=True):
+    """The score that a location constraint gives a resource on one node."""
+
     id: str
     resource: str
     node: str
@@ -30,7 +34,7 @@ class NodePreference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ColocationLink(msgspec.Struct, frozen=True, kw_only=True):
-    """A colocation. `dependent` goes where `primary` is."""
+    """A colocation of two resources: `dependent` is placed relative to `primary`."""
 
     id: str
     dependent: str
@@ -42,13 +46,15 @@ class ColocationLink(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Tree(msgspec.Struct, kw_only=True):
-    """What bears on `resource`: its places, and for each colocated resource the link with what bears on that one.
-    `is_loop`: the way to `resource` began there, and goes no further."""
+    """The constraints that affect a resource, including those of the resources colocated with it."""
 
     resource: str
-    places: list[NodePreference] = msgspec.field(default_factory=list)
+    places: list[NodePreference] = msgspec.field(default_factory=list)  # Its location constraints.
+    # The resources that are colocated with this one.
     dependents: list[tuple[ColocationLink, Tree]] = msgspec.field(default_factory=list)
+    # The resources that this one is colocated with.
     primaries: list[tuple[ColocationLink, Tree]] = msgspec.field(default_factory=list)
+    # The resource already appears on the path from the root, so it is not expanded again.
     is_loop: bool = False
 
 
@@ -87,9 +93,10 @@ def _follow(
 
 
 def places(ws: WorkingSet, name: str) -> list[NodePreference]:
-    """Location constraints of a resource by node, as they hold now."""
+    """Return a resource's location scores by constraint and node, evaluated at the current time."""
     found = []
-    for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):  # as the peer lists them
+    # in the order that Pacemaker lists them
+    for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):
         if not any(rsc.id == name for rsc in located_resources(ws, location)):
             continue
         for id, node, weight, _ in reversed(list(weights_of(ws, location))):
@@ -98,7 +105,7 @@ def places(ws: WorkingSet, name: str) -> list[NodePreference]:
 
 
 def all_links(ws: WorkingSet) -> Iterator[ColocationLink]:
-    """Colocations in the order of the configuration; a set's members follow each other."""
+    """Yield all colocations in configuration order. In a resource set, each member is colocated with the previous one."""
     for constraint in ws.cib.iterfind("configuration/constraints/rsc_colocation"):
         id, score = constraint.get("id", ""), score_text(parse_score(constraint.get("score"), 1_000_000) or 0)
         if constraint.get("rsc") and constraint.get("with-rsc"):
@@ -150,6 +157,7 @@ def _members(ws: WorkingSet, group: etree._Element) -> list[str]:
 
 
 def _named(ws: WorkingSet, name: str) -> list[str]:
+    """Return the resources that a tag or template stands for, or else `name` itself."""
     return ws.tags.get(name) or ws.templates.get(name) or [name]
 
 
@@ -160,12 +168,13 @@ def _role(text: str | None) -> str | None:
     return None if role == "Started" else role
 
 
-# Moving resources by constraints: prefer a node, ban one, and take both back (crm_resource --move, --ban, --clear).
-# The constraints bear Pacemaker's ids, cli-prefer-RSC and cli-ban-RSC-on-NODE; a lifetime becomes a rule with a date.
+# Moving resources with constraints: prefer a node, ban a node, and clear both (crm_resource --move, --ban, --clear).
+# The constraints use Pacemaker's ids, cli-prefer-RSC and cli-ban-RSC-on-NODE. A lifetime becomes a rule with a date
+# expression.
 
 
 class Ban(msgspec.Struct, frozen=True, kw_only=True):
-    """A ban that was made, to be warned of."""
+    """A ban constraint that was just created. The caller warns the user about it."""
 
     id: str
     resource: str
@@ -174,12 +183,14 @@ class Ban(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def lifetime_end(text: str | None, now: float) -> int | None:
-    """Wall seconds at which an ISO 8601 duration from now ends."""
+    """Return the wall-clock time, in seconds, at which an ISO 8601 duration starting now ends, or None if `text` is
+    None.
+    """
     if text is None:
         return None
     try:
         end = add_duration(int(now), parse_duration(text))
-        calendar_moment(end)  # raises where there is no such day
+        calendar_moment(end)  # raises if the date is out of range
     except (ValueError, OverflowError) as error:
         raise CommandFailed(
             Exit.USAGE, f"--lifetime {text!r} is not an ISO 8601 duration such as PT2H: {error}"
@@ -190,14 +201,14 @@ def lifetime_end(text: str | None, now: float) -> int | None:
 
 
 def require_node(ws: WorkingSet, name: str) -> str:
-    """A node's name as the cluster spells it. Raises NotFound."""
+    """Return a node's name as the cluster spells it. Raises NotFound."""
     if name not in ws.node_by_name:
         raise NotFound(f"Node '{name}' not found")
     return ws.node_by_name[name].name
 
 
 def _promoted_or_all(rsc: Resource, promoted: bool) -> list[str]:
-    """Where it is active (as promoted)."""
+    """Return the nodes on which a resource is active or, if `promoted` is set, promoted."""
     if not promoted:
         return [node.name for node in nodes_of(rsc)]
     return [node.name for child in rsc.children for node in child.running_on if child.role is Role.PROMOTED]
@@ -213,13 +224,16 @@ def move(
     until: int | None = None,
     force: bool = False,
 ) -> Ban | None:
-    """Prefer `node`. With `force` also ban where it runs now, even if that is `node`'s equal."""
+    """Create a constraint that prefers `node`.
+
+    With `force`, also ban the node on which the resource runs now, unless that is `node`, and return the ban.
+    """
     node = require_node(ws, node)
     if promoted and not rsc.promotable:
         if rsc.top.promotable:
             rsc = rsc.top
         else:
-            promoted = False  # as the peer: the option means nothing for it
+            promoted = False  # as in Pacemaker, ignore the option if the resource is not promotable
     name = display_id(rsc)
     current = _promoted_or_all(rsc, promoted or rsc.promotable)
     if len(current) > 1 and rsc.kind is not ResourceVariant.CLONE:
@@ -247,7 +261,7 @@ def move(
 def move_away(
     backend: Backend, ws: WorkingSet, rsc: Resource, *, promoted: bool = False, until: int | None = None
 ) -> Ban:
-    """Ban the one node on which it runs. CommandFailed(64) when there is not exactly one."""
+    """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
     name = display_id(rsc)
     current = _promoted_or_all(rsc, promoted)
     if len(current) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
@@ -289,7 +303,7 @@ def clear(
     force: bool = False,
     expired: bool = False,
 ) -> list[str]:
-    """Ids of the constraints that were removed."""
+    """Remove the move and ban constraints of a resource, and return their ids."""
     constraints = _constraints(backend)
     ids: list[str] = []
     for location in constraints.iterfind("rsc_location"):
@@ -308,7 +322,7 @@ def clear(
 
 
 def _drop(backend: Backend, resource: str, *, prefer: bool, banned: tuple[str, ...], ws: WorkingSet) -> None:
-    """Delete what is in the way of a new preference: an old one, and a ban of the node that is now wanted."""
+    """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
     present = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
     wanted = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned]
     for id in wanted:
@@ -327,7 +341,7 @@ def _names(location: etree._Element, node: str) -> bool:
 
 
 def _has_expired(location: etree._Element, now: int) -> bool:
-    """Whether a constraint's rules have an end, and that is past."""
+    """Return whether a constraint's rules have end dates, all of which have passed."""
     ends = [
         date.get("end")
         for date in location.iterfind("rule/date_expression")
@@ -350,8 +364,11 @@ def _location(id: str, resource: str, promoted: bool) -> etree._Element:
 
 
 def _rule(location: etree._Element, id: str, score: str, promoted: bool) -> etree._Element:
-    """Add a rule to a location. The role of a location does not count for its rules. Pacemaker's command leaves theirs out, so that its ban
-    for a time stops what it was to demote."""
+    """Add a rule to a location constraint, and return it.
+
+    The role of a location constraint does not apply to its rules, so it is repeated here. Pacemaker's command omits it,
+    with the result that its time-limited ban stops a resource that it should only demote.
+    """
     rule = etree.SubElement(location, "rule", id=id, score=score)
     rule.set("boolean-op", "and")
     if promoted:

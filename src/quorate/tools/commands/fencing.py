@@ -1,4 +1,6 @@
-"""Fencing by hand: who can fence whom, do it, confirm it, what was done."""
+"""Manual fencing: list and check fence devices, fence a node, confirm that a node is down, and read the fencing
+history.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +23,12 @@ from ..monitor.words import newest_first
 from . import agents
 
 AGENT_SECONDS = 20.0
-SECRET = "lrm://"  # stands for a value that is kept beside the CIB
-MARGIN_SECONDS = 10.0  # the manager's own limit comes first
+SECRET = "lrm://"  # the placeholder for a value that is stored outside the CIB
+MARGIN_SECONDS = 10.0  # added to the client's timeout, so that the manager's expires first
 
 
 def devices(backend: Backend, target: str | None = None) -> list[str]:
-    """Registered devices, those that can fence `target` if one is named: none for a node that does not exist."""
+    """Return the registered devices or, if `target` is given, those that can fence it. An unknown node has none."""
     try:
         data = backend.request("fence-devices", target=target).data
     except CommandFailed as failure:
@@ -51,7 +53,10 @@ def fence(
     delay_ms: int = 0,
     tag: str = "",
 ) -> None:
-    """Fence a node. `action`: off, reboot or on. Returns when it is done. CommandFailed says why not. `tag`: for the logs."""
+    """Fence a node and return when that is complete. A failure causes CommandFailed with the reason.
+
+    `action` is off, reboot or on. `tag` identifies the request in the logs.
+    """
     backend.request(
         "fence",
         timeout=timeout_ms / 1000 + max(0, delay_ms) / 1000 + MARGIN_SECONDS,
@@ -65,13 +70,16 @@ def fence(
 
 
 def confirm(backend: Backend, target: str, *, forced: bool = False) -> None:
-    """The operator's word that the node is off. `forced`: though something shows that it is alive."""
+    """Record the operator's confirmation that a node is off. `forced` overrides evidence that the node is alive."""
     backend.request("confirm", target=target, forced=forced)
 
 
 def cost_of_wrong_word(backend: Backend, target: str) -> str:
-    """What it costs to confirm wrongly that a node is off, by what it has won in the store of two nodes. "": nothing, or it is unknown:
-    this is for advice."""
+    """Return a warning about the consequences of wrongly confirming that a node is off.
+
+    The warning depends on what the node holds in the two-node store: the keys of a primary, or claims (the exclusive
+    right to run a job). It is only advice, so the result is "" if the node holds nothing or that is unknown.
+    """
     try:
         values = backend.attributes(won.ATTRIBUTE, node=target)
     except CommandFailed:
@@ -91,7 +99,7 @@ def cost_of_wrong_word(backend: Backend, target: str) -> str:
 
 
 def history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:
-    """Newest first; None: of all nodes."""
+    """Return the fencing records of `target`, or of all nodes if it is None, newest first."""
     return newest_first(r for r in backend.status(cib=False).fences if target is None or r.target == target)
 
 
@@ -100,9 +108,9 @@ def clear_history(backend: Backend, target: str | None) -> None:
 
 
 class Ran(msgspec.Struct, frozen=True, kw_only=True):
-    """What a fence agent gave. `rc` None: it did not end in time."""
+    """The exit code and output of a fence agent."""
 
-    rc: int | None
+    rc: int | None  # None if the agent timed out.
     output: str
     errors: str
 
@@ -113,8 +121,10 @@ class Ran(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: float) -> Ran:
-    """Run a fence agent on this machine. `parameters`: of the device, with those that are not for its agent. CommandFailed(105) when there
-    is no such agent here."""
+    """Run a fence agent on this machine. Fail with CommandFailed(105) if it is not installed.
+
+    `parameters` are all parameters of the device. Those that are not meant for the agent are filtered out.
+    """
     path = agents.path_of({}, "stonith", None, agent)
     if path is None:
         raise NotFound(f"Agent {agent} not found")
@@ -138,7 +148,7 @@ def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: f
 
 
 def configured(cib: Cib, device: str) -> tuple[str, dict[str, str]] | None:
-    """A device's agent and all its parameters, as the configuration has them; None: it is no device of it."""
+    """Return the agent and all configured parameters of a fence device, or None if the CIB has no such device."""
     found = cib.find_id(device)
     if found is None or found.tag != "primitive":
         return None
@@ -155,7 +165,9 @@ def configured(cib: Cib, device: str) -> tuple[str, dict[str, str]] | None:
 
 
 def query(backend: Backend, device: str, seconds: float = AGENT_SECONDS) -> Ran | None:
-    """Ask the device itself how it is (its monitor, run here). None: its parameters cannot be seen from here."""
+    """Run a device's monitor action on this machine. Return None if its parameters are not available here, for example
+    secrets.
+    """
     require_device(backend, device)
     known = configured(backend.cib(), device)
     if known is None or any(value.startswith(SECRET) for value in known[1].values()):

@@ -1,4 +1,8 @@
-"""Nodes as commands name them: by name or id, cluster nodes and remote ones; listing, removing, shutting down, standby."""
+"""Node operations that the command-line tools share.
+
+They look up cluster, remote and guest nodes by name or id, list them, remove them, and warn before a standby that would
+stop services.
+"""
 
 from __future__ import annotations
 
@@ -14,22 +18,27 @@ from ..failure import CommandFailed, Exit, NoSuchNode
 
 
 class NodeEntry(msgspec.Struct, frozen=True, kw_only=True):
-    """A node in the list of nodes. `kind`: "cluster", "remote" or "guest". `configured`: it has an element in the nodes section."""
+    """A node in the list of nodes."""
 
     id: str
     name: str
-    kind: str = "cluster"
-    configured: bool = True
+    kind: str = "cluster"  # "cluster", "remote" or "guest"
+    configured: bool = True  # It has an element in the nodes section of the CIB.
 
 
 class MemberEntry(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster node and its membership state."""
+
     id: int
     name: str
     state: str  # "member" or "lost"
 
 
 def entries(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
-    """Configured nodes in document order, then remote and guest nodes that only resources define (a bundle's are not told)."""
+    """Return the configured nodes in document order, then the remote and guest nodes that only resources define.
+
+    The guest nodes of bundles are left out.
+    """
     data = backend.query(section="nodes", pretty=False)
     found: dict[str, NodeEntry] = {}
     for element in parse_fragment(data or b"<nodes/>").iterchildren("node"):
@@ -44,7 +53,7 @@ def entries(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
 
 
 def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
-    """Names of remote and guest nodes by the resources that define them, with their kind."""
+    """Return the kind ("remote" or "guest") of each node that a resource defines, by node name."""
     data = backend.query(section="resources", pretty=False)
     names: dict[str, str] = {}
     if data is None:
@@ -61,7 +70,7 @@ def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
 
 
 def require(backend: Backend, name: str | None) -> NodeEntry:
-    """The node by name (None: this node). CommandFailed(105) for one that nobody knows."""
+    """Return the node called `name`, or the local node for None. Raises CommandFailed(105) if the node is unknown."""
     wanted = name or backend.local_node()
     configured = entries(backend, remote=False)
     for entry in configured:
@@ -77,7 +86,7 @@ def require(backend: Backend, name: str | None) -> NodeEntry:
 
 
 def members(backend: Backend) -> list[MemberEntry]:
-    """All cluster nodes that the cluster knows, by id."""
+    """Return all nodes that the cluster knows as cluster nodes, sorted by id."""
     status = backend.status(cib=False)
     return [
         MemberEntry(id=n.id, name=n.name, state="member" if n.in_view and n.manager else "lost")
@@ -86,7 +95,7 @@ def members(backend: Backend) -> list[MemberEntry]:
 
 
 def name_for_id(backend: Backend, number: str) -> str:
-    """CommandFailed(68) for an unknown id, (64) for what is no id."""
+    """Return the name of the node with this id. Raises CommandFailed(68) for an unknown id, (64) for a malformed one."""
     if not number.isdecimal() or int(number) == 0:
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{number}'")
     for member in members(backend):
@@ -99,18 +108,23 @@ def remove(backend: Backend, name: str, *, forced: bool = False) -> None:
     backend.request("node-remove", node=name, forced=forced)
 
 
-# Which services would run nowhere if some nodes went into standby.
-# It is said on standard error and asked at a terminal. A script goes on as with Pacemaker, whose crm_standby knows no such question: what
-# is in standby comes back with one command.
+# The check before a standby: which services could run nowhere if these nodes went into standby? At a terminal the user
+# is asked to confirm. A script gets a warning on standard error and continues, as with Pacemaker's crm_standby, which
+# never asks: a standby is undone with one command.
 
 
 def is_standby_wanted(
     backend: Backend, names: Sequence[str], now: int, tell: Callable[[str], None], ask: Callable[[str], bool] | None
 ) -> bool:
-    """`ask` None: nobody is there to answer. A configuration in a file costs nothing."""
+    """Return whether to go on with putting the nodes `names` into standby.
+
+    If that leaves a service without a node, call `ask` for confirmation, or `warn` if `ask` is None (nobody can
+    answer). A configuration in a file is not checked, because no service depends on it.
+    """
     if not backend.live:
         return True
-    from quorate.core.doctor import services_lost_by_rest  # a shell that changes an option needs none of it
+    # imported late: a shell that only changes an option does not need it
+    from quorate.core.doctor import services_lost_by_rest
 
     lost = services_lost_by_rest(backend.cib(), names, now)
     if not lost:

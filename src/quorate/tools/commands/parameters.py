@@ -1,8 +1,10 @@
-"""Parameters, meta attributes and utilization of resources in the configuration: set and delete (crm_resource's meaning).
+"""Sets and deletes the parameters, meta attributes and utilization of resources, with the semantics of crm_resource.
 
-A meta attribute of a group, clone or bundle counts for what is inside unless that has one of its own. So it is changed there, too:
-what was asked for is what the cluster then does. Source: crm_resource of Pacemaker 2.1.5 on CIB_file. Deviations: members of a
-cloned group are changed, too; a value that comes from a template or from a set used by several is overridden; deleting deletes all.
+The members of a group, clone or bundle inherit its meta attributes unless they set their own value. Such values are
+therefore changed too, so that the cluster does what the user asked for.
+
+Source: crm_resource of Pacemaker 2.1.5 on CIB_file. Deviations: members of a cloned group are changed too; a value that
+comes from a template or from a shared attribute set is overridden; a deletion deletes all values.
 """
 
 from __future__ import annotations
@@ -24,24 +26,23 @@ from ..failure import CommandFailed, Exit
 from .resources import INSTANCE, META, RESOURCE_TAGS, element_of, find
 
 CLONES = ("clone", "master")
+# The meta attributes for which `require_effective` checks every member.
 FOR_ALL_INSIDE = ("target-role", "is-managed", "maintenance")
 
 
 class ParameterChange(msgspec.Struct, frozen=True, kw_only=True):
-    """What was done: the owner, ids (`set_id` of a new set, or of the one that was asked for), the value before. `note`: which
-    other values there were, why another resource than the one asked for was changed. `tag`: of the owner; `kind`, `holder`: the set
-    that the value is in."""
+    """One attribute (nvpair) that was set or deleted."""
 
-    owner: str
-    id: str
-    set_id: str | None
+    owner: str  # The id of the resource that was changed.
+    id: str  # The id of the nvpair.
+    set_id: str | None  # The id of the set, if the pair is new or the caller named a set.
     name: str
     value: str | None
-    former: str | None = None
-    note: str = ""
-    tag: str = ""
-    kind: str = INSTANCE
-    holder: str = ""
+    former: str | None = None  # The previous value.
+    note: str = ""  # For the user: which other values exist, or why a different resource was changed.
+    tag: str = ""  # The XML tag of the owner.
+    kind: str = INSTANCE  # The XML tag of the attribute set that holds the value.
+    holder: str = ""  # The id of that attribute set.
 
 
 def set_parameter(
@@ -56,8 +57,11 @@ def set_parameter(
     force: bool = False,
     recursive: bool = False,
 ) -> list[ParameterChange]:
-    """Set a parameter or a meta attribute of a resource. `force`, or a certain set or pair: of this resource alone. Nothing is changed when
-    CommandFailed is raised."""
+    """Set a parameter or a meta attribute of a resource, and return the changes.
+
+    With `force`, `set_id` or `pair_id`, only this resource is changed, not its parent or members. With `recursive`, the
+    resources that are colocated with it are changed too. Nothing is changed when CommandFailed is raised.
+    """
     names = [resource, *(_colocated(backend, resource) if recursive else ())]
     is_alone = force or set_id is not None or pair_id is not None
     changes = []
@@ -85,8 +89,11 @@ def delete_parameter(
     pair_id: str | None = None,
     force: bool = False,
 ) -> list[ParameterChange]:
-    """Delete a parameter or a meta attribute of a resource, and return the changes. Empty when there was nothing to delete. `force`: of
-    this resource alone."""
+    """Delete a parameter or a meta attribute of a resource, and return the changes (none if there was nothing to
+    delete).
+
+    With `force`, only this resource is changed, not its parent or members.
+    """
     element = element_of(backend, resource)
     targets = [(element, "")] if force else _targets(element, name, kind, "delete")
     changes = []
@@ -111,8 +118,10 @@ def delete_parameter(
 
 
 def set_for_a_while(backend: Backend, resource: str, name: str, value: str) -> list[ParameterChange]:
-    """Set a meta attribute where it has another value; `put_back` undoes it. Empty, and nothing changed, when all of `resource` has
-    this value already."""
+    """Set a meta attribute wherever it has a different value, and return the changes for `revert_changes`.
+
+    Nothing is changed, and the list is empty, if all of `resource` already has this value.
+    """
     targets = _targets(element_of(backend, resource), name, META, "update")
     updates = [_update(target, name, value, META, None, None, note) for target, note in targets]
     if updates[-1][1].former == value:
@@ -124,7 +133,7 @@ def set_for_a_while(backend: Backend, resource: str, name: str, value: str) -> l
 
 
 def put_back(backend: Backend, changes: list[ParameterChange], kind: str) -> None:
-    """Undo what was set."""
+    """Restore the values that `changes` replaced, and delete the attributes that they added."""
     for change in changes:
         if change.former is None:
             delete_parameter(backend, change.owner, change.name, kind=kind, pair_id=change.id, force=True)
@@ -133,7 +142,7 @@ def put_back(backend: Backend, changes: list[ParameterChange], kind: str) -> Non
 
 
 def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None:
-    """CommandFailed when something inside `resource` still goes by another value of a meta attribute that was just set."""
+    """Raise CommandFailed if a primitive in `resource` still uses another value of a meta attribute that was just set."""
     rsc = find(ws, resource)
     if name not in FOR_ALL_INSIDE or rsc is None:  # a template runs nowhere
         return
@@ -153,7 +162,11 @@ def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None
 
 
 def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
-    """Why a target-role that was just set changes nothing for the present, "" if it does: what is inside is not managed, or blocked."""
+    """Explain why a target-role that was just set has no effect for now: primitives in `resource` are unmanaged or
+    blocked.
+
+    Return "" if it does take effect.
+    """
     rsc = find(ws, resource)
     idle = (
         [each for each in primitives_below(rsc) if not each.managed and bool(each.running_on) == (role == "Stopped")]
@@ -171,7 +184,10 @@ def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
 
 
 def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[tuple[etree._Element, str]]:
-    """Whose attribute is to be changed so that it counts for the whole of `element`, inner ones first, each with a note."""
+    """Return the elements whose attribute must change so that the value applies to all of `element`.
+
+    Inner elements come first. Each comes with a note for the user.
+    """
     if kind != META:
         return [(element, "")]
     note = ""
@@ -181,7 +197,7 @@ def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[t
         element = parent
     inner = [each for each in _inside(element) if _has(each, name)]
     child = element.find("primitive") if element.tag in CLONES else None
-    if child is not None and verb == "update" and inner:  # it alone counts
+    if child is not None and verb == "update" and inner:  # only the child's value has an effect
         told = f"A value for '{name}' already exists in child '{child.get('id')}', performing update on that instead of"
         return [(child, f"{told} '{element.get('id')}'")]
     return [*((each, "") for each in inner), (element, note)]
@@ -190,7 +206,10 @@ def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[t
 def _with_others(
     targets: list[tuple[etree._Element, str]], name: str, kind: str, is_alone: bool
 ) -> list[tuple[etree._Element, str]]:
-    """The first note also lists the values, where a clone and what is inside both have one: they were easily taken for one."""
+    """Return `targets`, with a list of all values added to the first note if a clone and its members have several.
+
+    Users easily mistake these values for a single one.
+    """
     element, note = targets[0]
     whole = next((each for each in (element, *element.iterancestors(*CLONES)) if each.tag in CLONES), None)
     if kind != META or is_alone or whole is None:
@@ -202,13 +221,16 @@ def _with_others(
 
 
 def _inside(element: etree._Element) -> Iterator[etree._Element]:
+    """Yield all resource elements nested in `element`, children before their parents."""
     for child in element.iterchildren(*RESOURCE_TAGS):
         yield from _inside(child)
         yield child
 
 
 def _has(element: etree._Element, name: str) -> bool:
-    """Whether it has a meta attribute of its own: written there, in a set that it refers to, or in its template."""
+    """Return whether the element sets this meta attribute itself: directly, in a set that it refers to, or in its
+    template.
+    """
     root = element.getroottree().getroot()
     for holder in element.iterchildren(META):
         reference = holder.get("id-ref")
@@ -226,7 +248,7 @@ def _has(element: etree._Element, name: str) -> bool:
 
 
 def _colocated(backend: Backend, name: str) -> list[str]:
-    """Resources that go with `name`, directly or through others, nearest first."""
+    """Return the resources that are colocated with `name`, directly or transitively, nearest first."""
     data = backend.query(section="constraints", pretty=False)
     root = parse_fragment(data or b"<constraints/>")
     found: list[str] = []
@@ -250,7 +272,7 @@ def _colocated(backend: Backend, name: str) -> list[str]:
 def _update(
     element: etree._Element, name: str, value: str, kind: str, set_id: str | None, pair_id: str | None, note: str
 ) -> tuple[etree._Element, ParameterChange]:
-    """The change as an element to merge into the configuration, and for people."""
+    """Return the XML to merge into the configuration, and a description of the change for the user."""
     found = pairs_in(element, name, kind, set_id, pair_id)
     _refuse_several(found, name)
     owner = str(element.get("id"))

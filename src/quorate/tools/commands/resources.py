@@ -1,7 +1,8 @@
-"""Resources: finding them as users name them, where they run, their parameters and operations.
+"""Resource operations that the command-line tools share: lookup by name, locations, parameters and operation history.
 
-Configuration changes go through the CIB; what needs the running cluster (cleanup, refresh, fail, wait) is a request to
-it. Ids of new attribute sets and pairs are crm_resource's. Source: crm_resource's manual, its output on CIB_file.
+Configuration changes go through the CIB. Whatever needs the running cluster (cleanup, refresh, fail, wait) is sent to
+it as a request. New attribute sets and pairs get the ids that crm_resource would give them. Source: crm_resource's
+manual, its output on CIB_file.
 """
 
 from __future__ import annotations
@@ -26,16 +27,20 @@ from ..monitor.resources import bundle_parts, nodes_of
 
 INSTANCE, META, UTILIZATION = "instance_attributes", "meta_attributes", "utilization"
 ELEMENT = "element"  # attributes of the XML element itself
-LOOK_MS = 250  # between looks at a resource that is waited for
+LOOK_MS = 250  # the interval at which `wait_for` polls
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle", "template")
 
 
 class Location(msgspec.Struct, frozen=True, kw_only=True):
+    """A node on which a resource runs, and whether it is promoted there."""
+
     node: str
     promoted: bool
 
 
 class RecordedOperation(msgspec.Struct, frozen=True, kw_only=True):
+    """One entry of a resource's operation history (an lrm_rsc_op element)."""
+
     key: str
     node: str
     call: str
@@ -49,12 +54,16 @@ class RecordedOperation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def look(backend: Backend, now: int) -> WorkingSet:
+    """Fetch the CIB and unpack it into the scheduler's working set."""
     return unpack(backend.cib().root, now)
 
 
 def require_state(backend: Backend, ws: WorkingSet) -> WorkingSet:
-    """Return `ws` if the user may see what runs where, else raise CommandFailed(4): what a user may not see does not count as stopped. A
-    node that has not joined the cluster yet has no states to hide."""
+    """Return `ws` if the user may see the cluster's status, else raise CommandFailed(4).
+
+    Resources that ACLs hide must not be reported as stopped. A node that has not joined the cluster yet has no status
+    to hide.
+    """
     if backend.live and ws.cib.find("status/node_state") is None:
         reply = backend.status()
         if reply.configuration_synced and b"<node_state" not in (reply.cib or b""):
@@ -67,7 +76,10 @@ def not_found(name: str) -> CommandFailed:
 
 
 def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
-    """Find a resource by id, or by the name that instances of a clone share (with `anonymous`: of an anonymous one). CommandFailed(105)."""
+    """Return the resource with this id, or an instance of the clone whose instances share this name.
+
+    With `anonymous`, a shared name matches anonymous clones only. Raises CommandFailed(105).
+    """
     found = find(ws, name, anonymous=anonymous)
     if found is None:
         raise not_found(name)
@@ -75,7 +87,10 @@ def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
 
 
 def require_whole(ws: WorkingSet, name: str) -> Resource:
-    """What a constraint or a target role can be about: not a single instance of a clone. CommandFailed(2, 105)."""
+    """Return a resource that a constraint or a target role can apply to, which a single clone instance is not.
+
+    Raises CommandFailed(2, 105).
+    """
     rsc = require(ws, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
         whole = rsc.enclosing_clone.id
@@ -86,6 +101,7 @@ def require_whole(ws: WorkingSet, name: str) -> Resource:
 
 
 def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | None:
+    """Look a resource up like `require`, but return None if there is none."""
     exact = ws.resource_by_id.get(name)
     if exact is not None:
         return exact
@@ -96,7 +112,9 @@ def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | No
 
 
 def locations(rsc: Resource, asked: str) -> list[Location]:
-    """Where it runs; for a clone, and for the common name of its instances, of all instances."""
+    """Return where the resource runs. For a clone, or if `name` is the shared name of its instances, cover all
+    instances.
+    """
     collective = rsc if rsc.kind in (ResourceVariant.CLONE, ResourceVariant.BUNDLE) else rsc.parent
     if collective is not None and (
         collective is rsc or (collective.kind is ResourceVariant.CLONE and asked == rsc.history_id != rsc.id)
@@ -104,7 +122,7 @@ def locations(rsc: Resource, asked: str) -> list[Location]:
         found = [_at(node, child) for child in collective.children for node in nodes_of(child)]
         if collective.kind is ResourceVariant.BUNDLE:
             found = [_at(node, part) for part in bundle_parts(collective) for node in part.running_on]
-        return found[::-1]  # the last instance first, as crm_resource has it
+        return found[::-1]  # the last instance comes first, as in crm_resource
     return [_at(node, rsc) for node in reversed(nodes_of(rsc))]
 
 
@@ -113,7 +131,7 @@ def _at(node: Node, rsc: Resource) -> Location:
 
 
 def raw_names(ws: WorkingSet) -> list[str]:
-    """Ids of all primitives, instances by their own."""
+    """Return the ids of all primitives. Each clone instance is listed under its own id."""
     names: list[str] = []
     for rsc in ws.resources:
         _collect_raw(rsc, names)
@@ -134,7 +152,7 @@ def _collect_raw(rsc: Resource, names: list[str]) -> None:
 
 
 def operations(ws: WorkingSet, *, resource: str | None, node: str | None, active: bool) -> Iterator[RecordedOperation]:
-    """The recorded operations by node, in the order of their calls. `active`: only since the last start."""
+    """Yield the recorded operations node by node, in call order. With `active`, yield only those since the last start."""
     for state in ws.cib.iterfind("status/node_state"):
         known = ws.node_by_name.get(state.get("uname", "")) or ws.node_by_id.get(state.get("id", ""))
         if known is None or (node is not None and known.name != node):
@@ -153,7 +171,8 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
     if active:
-        from quorate.core.scheduler.facts.history_entries import active_span  # crmadmin starts sooner without it
+        # imported late, so that crmadmin starts faster
+        from quorate.core.scheduler.facts.history_entries import active_span
 
         start, stop = active_span(ordered)
         ordered = [] if start < stop else ordered[max(start, 0) :]
@@ -174,7 +193,7 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
 
 
 def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
-    """The value, and whether it was looked up without regard to a node (it is active on several)."""
+    """Return an attribute's value, and whether the lookup ignored the node because the resource is active on several."""
     if kind == ELEMENT:
         return rsc.xml.get(name), False
     where = nodes_of(rsc)
@@ -191,7 +210,7 @@ def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str 
 
 
 def element_of(backend: Backend, name: str) -> etree._Element:
-    """A copy of the resource's element in the configuration. CommandFailed(105)."""
+    """Return a copy of the resource's element in the configuration. Raises CommandFailed(105)."""
     data = backend.query(section="resources", pretty=False)
     root = parse_fragment(data or b"<resources/>")
     base = name.partition(":")[0]
@@ -203,7 +222,10 @@ def element_of(backend: Backend, name: str) -> etree._Element:
 
 
 def set_element_attribute(backend: Backend, resource: str, name: str, value: str | None) -> bool:
-    """An attribute of the resource's own element, such as its description; None deletes it. Whether anything was to be done."""
+    """Set an XML attribute of the resource's element, such as its description, or delete it if `value` is None.
+
+    Return whether anything changed.
+    """
     element = element_of(backend, resource)
     if name == "id":
         raise CommandFailed(Exit.USAGE, f"the id of {resource} cannot be changed here; use `crm configure rename`")
@@ -247,15 +269,17 @@ def fail(backend: Backend, resource: str, node: str) -> None:
 
 
 def wait(backend: Backend, timeout_ms: int) -> None:
-    """Wait until the cluster has nothing left to do. CommandFailed(124) after the time."""
+    """Wait until the cluster is idle. Raises CommandFailed(124) on timeout."""
     backend.request("wait-idle", timeout=timeout_ms / 1000 + 5, timeout_ms=timeout_ms)
 
 
 def wait_for(
     backend: Backend, reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall: Callable[[], int]
 ) -> bool:
-    """Wait until `reached` (told also whether the cluster is idle) says so, whatever else the cluster does. False: the time is over, or
-    nothing is left to do and it has not come."""
+    """Wait until `is_reached(ws, is_idle)` is true, even if the cluster is still busy with other things.
+
+    Return False on timeout, or if the cluster is idle and the condition does not hold.
+    """
     until = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + timeout_ms * MILLISECOND
     while True:
         left_ms = (until - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
@@ -273,25 +297,31 @@ def wait_for(
 
 
 def _meant(ws: WorkingSet, name: str) -> list[Resource]:
-    """What a change of the configured resource concerns: all instances, by whichever name."""
+    """Return the resources that a change to the configured resource affects: all instances, whichever of them `name`
+    names.
+    """
     plain = name.partition(":")[0]
     return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == plain]
 
 
 def where(ws: WorkingSet, name: str) -> list[Node]:
+    """Return the nodes on which the instances of a resource run."""
     return [node for rsc in _meant(ws, name) for node in nodes_of(rsc)]
 
 
 def is_back(now: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
-    """Whether as much of a resource runs as `before`. Promotions are waited for while the cluster is at work: an agent may ask for its own
-    only at a later monitor."""
+    """Return whether at least as much of a resource runs as in `before`.
+
+    Promotions are awaited only while the cluster is busy, because an agent may not set its promotion score until a
+    later monitor.
+    """
     running, promoted = active(now, name)
     ran, were_promoted = active(before, name)
     return running >= ran and (promoted >= were_promoted or is_idle)
 
 
 def active(ws: WorkingSet, name: str) -> tuple[int, int]:
-    """How many of its primitives and instances run, and how many of these are promoted."""
+    """Return how many primitives and instances of a resource run, and how many of these are promoted."""
     up = [part for rsc in _meant(ws, name) for part in _up(rsc)]
     return len(up), sum(part.role is Role.PROMOTED for part in up)
 

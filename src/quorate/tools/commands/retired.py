@@ -1,7 +1,9 @@
-"""What a configuration says in vain: words that its schema no longer has, or that Pacemaker gives no meaning where they stand.
+"""Finds obsolete settings in a configuration: those that its schema no longer allows, or that Pacemaker ignores in that
+position.
 
-The grammar here is one for all schemas (docs/decisions/0021-one-grammar-for-all-cib-schemas.md), so what later ones took away is
-told here. Judged by what crm_verify of Pacemaker 2.1.5 says of each. An error would be refused there; a warning is old.
+quorate uses one grammar for all CIB schemas (docs/decisions/0021-one-grammar-for-all-cib-schemas.md), so this module
+reports what later schemas removed. The severity follows crm_verify of Pacemaker 2.1.5: an error is what it would
+reject, and a warning is what is deprecated.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from quorate.model.options import CLUSTER
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true
 
-_OPTIONS = {  # names that no schema from 3.0 on allows, and what took their place
+_OPTIONS = {  # options that no schema from 3.0 on allows, and their replacements
     "is-managed-default": "is-managed in rsc_defaults",
     "default-resource-stickiness": "resource-stickiness in rsc_defaults",
     "default-action-timeout": "timeout in op_defaults",
@@ -28,15 +30,15 @@ _MAJOR = lazy_pattern(r"pacemaker-(\d+)\.")
 
 
 class Retired(msgspec.Struct, frozen=True, kw_only=True):
-    """An outdated spelling in a configuration. `element`: where it stands. `is_error`: it is not accepted at all."""
+    """An obsolete setting in a configuration."""
 
-    element: etree._Element
-    is_error: bool
+    element: etree._Element  # The element that contains it.
+    is_error: bool  # True if it is rejected, False if it is only deprecated.
     text: str
 
 
 def retired(cib: etree._Element) -> Iterator[Retired]:
-    """The outdated spellings in a `cib` element, in the order of the document's sections."""
+    """Yield the obsolete settings in a `cib` element, in the order of the document's sections."""
     configuration = cib.find("configuration")
     if configuration is None:
         return
@@ -68,6 +70,7 @@ def _kind(score: str) -> str:
 
 
 def _options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired]:
+    """Yield the obsolete or invalid cluster options. `is_new` means that the schema is 3.0 or later."""
     pairs = list(configuration.iterfind("crm_config/cluster_property_set/nvpair"))
     values = {pair.get("name") or "": (pair.get("value") or "").lower() for pair in pairs}
     fencing = boolean(values.get("fencing-enabled", values.get("stonith-enabled"))) is not False
@@ -83,7 +86,7 @@ def _options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired
             yield _old(pair, "stonith-action=poweroff is an old word for off")
         elif (
             name.startswith("pe-") and name in CLUSTER
-        ):  # the scheduler says what is wrong with the others that it reads
+        ):  # the scheduler itself reports errors in the other options that it reads
             try:
                 CLUSTER[name].parse(value)
             except ValueError as error:
@@ -91,6 +94,7 @@ def _options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired
 
 
 def _schema(configuration: etree._Element) -> Iterator[Retired]:
+    """Yield the uses of syntax that schemas from 3.0 on reject."""
     for node in configuration.iterfind("nodes/node"):
         if node.get("type") == "normal":
             yield _wrong(node, f"node {node.get('uname')}: the type normal is called member")
@@ -105,7 +109,7 @@ def _schema(configuration: etree._Element) -> Iterator[Retired]:
 
 
 def _roles(configuration: etree._Element) -> Iterator[Retired]:
-    """`target-role` of what cannot be promoted."""
+    """Yield an error for each promoted or unpromoted `target-role` on a resource that is not promotable."""
     for pair in configuration.iterfind("resources//meta_attributes/nvpair[@name='target-role']"):
         holder = pair.getparent()
         owner = holder.getparent() if holder is not None else None
@@ -118,7 +122,7 @@ def _roles(configuration: etree._Element) -> Iterator[Retired]:
 
 
 def is_promotable(element: etree._Element) -> bool:
-    """A clone with instances that can be promoted (of a bundle nothing is known here)."""
+    """Return whether the element is a promotable clone. A bundle is assumed to be promotable."""
     if element.tag in ("master", "bundle"):
         return True
     pair = element.find("meta_attributes/nvpair[@name='promotable']")

@@ -1,1 +1,3 @@
-"""`quorate confinement`, and the doctor's look at it: which processes SELinux or AppArmor confines, and what they were denied."""
+"""`quorate confinement` and the matching check of `quorate doctor`: which processes SELinux or AppArmor confines, and
+what they were denied.
+"""

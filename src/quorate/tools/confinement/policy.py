@@ -1,6 +1,7 @@
-"""Installs quorate's SELinux module and AppArmor profiles, and takes them away. Each where the machine has the tool for it.
+"""Installs and removes quorate's SELinux module and AppArmor profiles, each if the machine has the tools for it.
 
-Both stay installed over a boot. The running kernel gets them only from its own machine, never from a folder in which an image is built.
+Both stay installed across reboots. They are loaded into the running kernel only on the live system, never from a
+directory in which an image is being built.
 """
 
 from __future__ import annotations
@@ -21,17 +22,19 @@ PROFILES = Path("/etc/apparmor.d")
 SELINUX_CONFIG = Path("/etc/selinux/config")
 LOADED = Path("/sys/kernel/security/apparmor/profiles")
 PROGRAMS = "/usr/sbin:/sbin:/usr/bin:/bin"
-_PRIORITY = "200"  # of modules that packages bring: above the distribution's, below the administrator's
+_PRIORITY = "200"  # the priority of packaged modules: above the distribution's, below the administrator's
 _PERMISSIVE = "quorate-permissive"
 _LABELLED = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
 
 
 class PolicyError(Exception):
-    """One sentence."""
+    """The policy could not be installed, changed or removed. The message is one sentence."""
 
 
 def install() -> list[str]:
-    """Install the policies for AppArmor and SELinux. Returns for which of the two it was done. Raises PolicyError, OSError."""
+    """Install the AppArmor and SELinux policies, and return for which of the two that was done. Raises PolicyError,
+    OSError.
+    """
     done = []
     if _has_apparmor():
         for source, place in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
@@ -49,12 +52,12 @@ def install() -> list[str]:
 
 
 def is_installed() -> bool:
-    """Whether somebody has installed the policy on this machine. Raises PolicyError, OSError."""
+    """Return whether the policy is installed on this machine. Raises PolicyError, OSError."""
     return (PROFILES / "quorate").exists() or (_has_selinux() and "quorate" in _modules())
 
 
 def release() -> None:
-    """Processes that are confined are denied nothing from now on. Raises PolicyError, OSError."""
+    """Stop enforcing the policy, also for processes that are already confined. Raises PolicyError, OSError."""
     if _has_apparmor():
         _remove_profiles()
     if _has_selinux() and "quorate" in _modules():
@@ -62,8 +65,11 @@ def release() -> None:
 
 
 def remove() -> bool:
-    """Whether all is gone. SELinux denies everything to a process whose domain is removed, so a domain that is in use is only
-    released. Raises PolicyError, OSError."""
+    """Remove the policy, and return whether all of it is gone.
+
+    SELinux denies everything to a process whose domain is removed, so a domain that is in use is only made permissive.
+    Raises PolicyError, OSError.
+    """
     if _is_live(SELINUX) and any(each.is_confined for each in problems.running_processes(SELINUX)):
         release()
         return False
@@ -76,8 +82,10 @@ def remove() -> bool:
 
 
 def _remove_profiles() -> None:
-    """Unload and delete the AppArmor profiles. They are unloaded by their names: the administrator's files may have a mistake. Their
-    processes go on unconfined."""
+    """Unload and delete the AppArmor profiles. Their processes continue unconfined.
+
+    The profiles are unloaded by name, because the administrator's files may contain an error.
+    """
     loaded = problems.text_of(str(LOADED)) if _is_live(APPARMOR) else ""
     if names := [name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded]:
         _run("apparmor_parser", "--remove", given="".join(f"profile {name} {{}}\n" for name in names))
@@ -94,13 +102,13 @@ def _has_apparmor() -> bool:
 
 
 def _has_selinux() -> bool:
-    """Whether SELinux is installed, also while it is switched off: the module is there when somebody switches it on."""
+    """Return whether SELinux is installed. It may be disabled: the module is then ready for when it is enabled."""
     policies = SELINUX_CONFIG.parent.glob("*/policy/policy.*")
     return shutil.which("semodule", path=PROGRAMS) is not None and SELINUX_CONFIG.exists() and any(policies)
 
 
 def _is_live(module: str) -> bool:
-    """Whether the running kernel uses it, and is that of these files."""
+    """Return whether the running kernel uses this security module, and the root directory is that of the live system."""
     try:
         return (
             problems.active_module() == module
@@ -126,7 +134,7 @@ def _relabel() -> None:
 
 
 def _run(program: str, *words: str, given: str = "") -> str:
-    """Run a program, and return its output. Raises PolicyError."""
+    """Run a program and return its output. Raises PolicyError."""
     argv = [shutil.which(program, path=PROGRAMS) or program, *words]
     done = subprocess.run(argv, input=given, capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:

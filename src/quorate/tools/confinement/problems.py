@@ -1,4 +1,8 @@
-"""What is not confined, and what was denied, each with the commands that mend it. For the doctor and for `quorate confinement`."""
+"""Finds processes that are not confined and accesses that were denied, each with the commands that fix it.
+
+`quorate doctor` and `quorate confinement` use this. A role is a kind of quorate process that has its own SELinux domain
+or AppArmor profile.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from quorate.model.confinement import APPARMOR, Need, Unconfined
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.untrusted import decode_json
 
-# The processes of this machine that should be confined, and whether they are, as /proc tells.
+# The local processes that should be confined, and whether they are, according to /proc.
 
 
 ROOT = Path("/")
@@ -28,20 +32,19 @@ _ROLES = {f"quorate-{role}": role for role in confinement.ROLES}
 
 
 class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
-    """A running process and its confinement. `began`: wall seconds. `is_enforced`: denials are not only logged. `outside`: why it is not
-    confined; None: it does not say."""
+    """A running process and its confinement."""
 
     role: str
-    id: int
-    began: float
-    label: str
+    id: int  # The PID.
+    began: float  # The start time, in seconds since the epoch.
+    label: str  # Its SELinux context or AppArmor profile.
     is_confined: bool
-    is_enforced: bool
-    outside: Unconfined | None = None
+    is_enforced: bool  # Violations are denied, not only logged.
+    outside: Unconfined | None = None  # Why it is not confined; None if the process gives no reason.
 
 
 def text_of(path: str, root: Path = ROOT) -> str:
-    """The text of a file; "" where it cannot be read."""
+    """Return the text of a file, or "" if it cannot be read."""
     try:
         return (root / path.lstrip("/")).read_text(errors="replace")
     except OSError:
@@ -49,23 +52,27 @@ def text_of(path: str, root: Path = ROOT) -> str:
 
 
 def active_module(root: Path = ROOT) -> str:
+    """Return the security module that the kernel uses (SELinux or AppArmor), or ""."""
     return confinement.active(lambda path: text_of(path, root))
 
 
 def running_processes(active: str, root: Path = ROOT) -> list[ConfinedProcess]:
-    """The running processes, of each role the oldest: the console has forks. Not those of containers and test clusters."""
+    """Return the oldest running process of each role (the console forks). Processes in containers and test clusters are
+    left out.
+    """
     found = (_process(active, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
     oldest = {each.role: each for each in sorted(filter(None, found), key=lambda each: (-each.began, -each.id))}
     return [oldest[role] for role in confinement.ROLES if role in oldest]
 
 
 def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
+    """Describe the process with this PID, or return None if it is not one that should be confined."""
     role = _ROLES.get(text_of(f"/proc/{number}/comm", root).strip())
     if role is None:
         return None
     words = text_of(f"/proc/{number}/cmdline", root).split("\0")
     if "quorate.host.engine.corosync" in words or (role in ("arbiter", "witness") and "run" not in words):
-        return None  # Corosync has the network; a command such as `check`
+        return None  # Corosync handles the network, or this is a one-off command such as `check`
     status = kernel.split_lines(text_of(f"/proc/{number}/status", root))
     numbers = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
     fields = text_of(f"/proc/{number}/stat", root).rpartition(")")[2].split()
@@ -78,7 +85,7 @@ def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
         "\0\n"
     )
     if not label:
-        return None  # it has ended, or this user may not look
+        return None  # the process has exited, or this user may not inspect it
     is_enforced = (
         "(complain)" not in label if active == APPARMOR else text_of(confinement.SELINUX_ENFORCE, root).strip() == "1"
     )
@@ -94,7 +101,7 @@ def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
 
 
 def _note(descriptors: Path) -> Unconfined | None:
-    """The note in which a process says why it is not confined. Only root may look."""
+    """Read the memfd in which a process records why it is not confined. Only root can read it."""
     try:
         names = list(descriptors.iterdir())
     except OSError:
@@ -105,11 +112,12 @@ def _note(descriptors: Path) -> Unconfined | None:
                 with open(os.open(each, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
                     return decode_json(file.read(_NOTE_BYTES_MAX) or b"", Unconfined)
         except (OSError, msgspec.DecodeError):
-            continue  # it was closed meanwhile, or is of another release
+            continue  # it was closed in the meantime, or another release wrote it
     return None
 
 
-# What SELinux or AppArmor has denied quorate's processes, from the audit log, or from the journal where no audit daemon runs.
+# The accesses that SELinux or AppArmor denied to quorate's processes. They come from the audit log, or from the journal
+# if no audit daemon runs.
 
 
 AUDIT_LOG = Path("/var/log/audit/audit.log")
@@ -131,20 +139,24 @@ _OF_SELINUX, _OF_APPARMOR = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\
 
 
 class Denial(msgspec.Struct, frozen=True):
-    """An access that SELinux or AppArmor has denied. `at`: wall seconds. `what`: the access and its object, in the kernel's words."""
+    """An access that SELinux or AppArmor denied."""
 
     role: str
-    at: float
-    what: str
+    at: float  # Seconds since the epoch.
+    what: str  # The access and its object, as the kernel logged them.
 
 
 def _recent_denials(log: Path = AUDIT_LOG) -> list[Denial]:
-    """The oldest first. Empty for a user who may read neither."""
+    """Return the logged denials, oldest first. The list is empty for a user who can read neither the audit log nor the
+    journal.
+    """
     return sorted(parse_denials([*_tail(log), *_journal()]), key=lambda denial: denial.at)
 
 
 def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
-    """The denials in lines of a log, without what was only logged, and without the denials of trials."""
+    """Yield the denials in log lines. Skip violations that were only logged, and denials of the forked probe that tests
+    a policy.
+    """
     for line in lines:
         if "quorate" not in line:
             continue
@@ -169,7 +181,9 @@ def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
 
 
 def _value(name: str, value: str) -> str:
-    """The kernel writes a name with spaces or other special characters in hexadecimal, without quotes."""
+    """Decode an audit field. The kernel writes a name that has spaces or other special characters in hexadecimal,
+    without quotes.
+    """
     if name in ("name", "path", "comm") and re.fullmatch(r"(?:[0-9A-F]{2})+", value):
         return "".join(each if each.isprintable() else "?" for each in bytes.fromhex(value).decode(errors="replace"))
     return value.strip('"')
@@ -206,15 +220,17 @@ _SHOW = {
 
 
 def problems() -> list[MachineProblem]:
-    """The problems with confinement on this machine. There are none where its kernel has neither SELinux nor AppArmor."""
+    """Return the confinement problems of this machine. There are none if its kernel has neither SELinux nor AppArmor."""
     module = active_module()
     running = running_processes(module) if module else []
     return list(judged(module, running, _recent_denials() if any(each.is_confined for each in running) else ()))
 
 
 def judged(module: str, running: Sequence[ConfinedProcess], denied: Sequence[Denial]) -> Iterator[MachineProblem]:
-    """The problems of processes that are not confined, or were denied something. A denial counts for a day, or until the process is
-    replaced."""
+    """Yield a problem for processes that are not confined or were denied something.
+
+    A denial is reported for one day, or until the process is replaced.
+    """
     alike: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
     for process in running:
         if not process.is_confined and (told := _outside(module, process)) is not None:
@@ -238,7 +254,9 @@ def _again(role: str) -> str:
 
 
 def _outside(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[str, ...]] | None:
-    """Why, the remedy, and its commands."""
+    """Return why a process is not confined, the remedy, and the commands for it. Return None for a process in a
+    container.
+    """
     outside = process.outside
     if outside is not None and outside.why == "container":
         return None
@@ -249,7 +267,8 @@ def _outside(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[s
     if outside.need is None:
         return outside.error, say("confinement.load"), (ON,)
     need = outside.need
-    if not need.path.startswith("/") or not need.path.isprintable():  # a pipe or a socket, as its standard error
+    # a pipe or a socket, for instance its standard error
+    if not need.path.startswith("/") or not need.path.isprintable():
         return say("confinement.would-deny", path=ascii(need.path)), say("confinement.use-systemd"), ()
     lines = _for_apparmor(process.role, need) if module == APPARMOR else _for_selinux(process.role, need)
     remedy = say("confinement.allow-folder") if need.use in _FOLDERS else say("confinement.allow")
@@ -257,6 +276,7 @@ def _outside(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[s
 
 
 def _for_apparmor(role: str, need: Need) -> tuple[str, ...]:
+    """Return the commands that add an AppArmor rule for the path that a process needs."""
     path = re.sub(r'([\\"*?\[\]{}^@])', r"\\\1", _place(need))
     if need.use in _FOLDERS:
         variable = f"quorate_{role}_store" if need.use == "store" else f"quorate_{need.use}"
@@ -270,7 +290,7 @@ def _for_apparmor(role: str, need: Need) -> tuple[str, ...]:
 
 
 def _for_selinux(role: str, need: Need) -> tuple[str, ...]:
-    """The commands that give a file its SELinux label. In its usual place a file has only lost its label."""
+    """Return the commands that give a file its SELinux label. A file in its default location only needs relabelling."""
     usual = {"run": "/run/quorate", "state": "/var/lib/quorate", "store": f"/var/lib/quorate-{role}"}.get(need.use)
     place = _place(need)
     relabel = f"restorecon -R {shlex.quote(place)}"
@@ -283,7 +303,7 @@ def _for_selinux(role: str, need: Need) -> tuple[str, ...]:
 
 
 def _place(need: Need) -> str:
-    """The path that needs a rule. For a module, that is the folder that has all modules."""
+    """Return the path that needs a rule. For a Python module, that is the directory that holds all modules."""
     if need.use != "code":
         return need.path
     path = Path(need.path)

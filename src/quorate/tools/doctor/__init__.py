@@ -1,1 +1,1 @@
-"""`quorate doctor`: gathers the facts for `core/doctor`, and tells what it finds."""
+"""`quorate doctor`, the cluster's safety check: gathers the facts for `core/doctor` and prints its findings."""

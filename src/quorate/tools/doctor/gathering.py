@@ -1,6 +1,8 @@
-"""Where the doctor's facts come from: quorate.toml, this machine, the running cluster, else the configuration on the disk.
+"""Gathers the facts that `quorate doctor` checks.
 
-What cannot be looked at is told in `unseen`; nothing is concluded from it. Nothing is changed.
+They come from quorate.toml, this machine and the running cluster, or from the configuration on disk if the cluster is
+stopped. Whatever cannot be inspected is listed in `unseen`, and no conclusion is drawn from it. This module changes
+nothing.
 """
 
 from __future__ import annotations
@@ -38,24 +40,26 @@ from . import machine, storage_files, stored
 from .machine import own_cards, own_zone
 from .stored import read_configuration
 
-NODES_SECONDS = 20.0  # each tries its arbiters, too
+NODES_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
 
 TROUBLES_SECONDS = 5.0
 
 
 class Gathered(msgspec.Struct, frozen=True, kw_only=True):
-    """The facts that were gathered for the doctor. `looked`: what the findings rest on, for people. `unseen`: what could not be looked at,
-    with the remedy. `is_stopped`: no manager answers here."""
+    """The facts that were gathered for the doctor."""
 
     facts: Facts
-    looked: str
-    unseen: tuple[str, ...] = ()
-    is_stopped: bool = False
+    looked: str  # The sources of the facts, as text for the user.
+    unseen: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
+    is_stopped: bool = False  # No cluster manager answers on this node.
 
 
 def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathered:
-    """Gather the facts about this machine and the cluster. `cib`: judged in place of the cluster's own configuration, which is not asked
-    then. Raises SettingsError."""
+    """Gather the facts about this machine and the cluster.
+
+    If `cib` is given, it is checked instead of the cluster's configuration, and the cluster is not queried. Raises
+    SettingsError.
+    """
     settings = read_settings(config)
     found = as_at_start(settings, examine_machine(settings))
     problems = (*(each for each in found if not _is_refused(each)), *_room(settings), *storage_files.problems())
@@ -93,6 +97,7 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
 
 
 def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
+    """Add the configuration stored on disk to `facts`. Return the new facts and a description of their sources."""
     stopped = "the cluster does not run here"
     state = facts.settings.state_dir
     try:
@@ -100,7 +105,7 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
     except OSError as error:
         unseen.append(f"the stored configuration in {state}: {error.strerror}; run as root")
         return msgspec.structs.replace(facts, is_cib_seen=False), f"quorate.toml and this machine; {stopped}"
-    if cib is None:  # nothing was ever started: nobody expects a test
+    if cib is None:  # the cluster has never run, so no fencing test is expected yet
         return msgspec.structs.replace(facts, tried=None), f"quorate.toml and this machine; {stopped}, and has not yet"
     return msgspec.structs.replace(
         facts, cib=cib
@@ -108,7 +113,7 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
 
 
 def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
-    """Yield the problems of too little room for the state directory and the run directory."""
+    """Yield a problem if the state directory or the run directory is short of space."""
     state, run = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
     yield from filter(
         None,
@@ -122,15 +127,15 @@ def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
 
 
 def _file_system_of(directory: Path) -> os.statvfs_result:
-    """Return the figures of the file system that holds a directory, which may not exist yet."""
+    """Return the statistics of the file system that holds a directory, which may not exist yet."""
     return os.statvfs(next((path for path in (directory, *directory.parents) if os.path.exists(path)), Path("/")))
 
 
 def _last_exit(settings: Settings) -> Iterator[courier.MachineProblem]:
-    """Return why quorate does not run here, if its last start failed, waits for a link, or has ended by itself."""
+    """Yield why quorate is not running here, if its last start failed, it waits for a link, or it exited by itself."""
     try:
         reason = Path(settings.run_dir, LAST_EXIT_FILE).read_text(errors="replace")
-    except OSError:  # it has not run since the boot, or has left cleanly
+    except OSError:  # it has not run since boot, or it stopped cleanly
         return
     if reason:
         said = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
@@ -140,12 +145,15 @@ def _last_exit(settings: Settings) -> Iterator[courier.MachineProblem]:
 
 
 def _is_refused(problem: courier.MachineProblem) -> bool:
-    """Whether a problem is only a lack of rights. Then it says nothing of the node, but of who has looked: monitoring as a rule, and not
-    root."""
+    """Return whether a problem only means that the caller lacks permissions.
+
+    It then says nothing about the node. Monitoring, for example, usually does not run as root.
+    """
     return os.geteuid() != 0 and problem.is_refused
 
 
 def _own_record(settings: Settings, unseen: list[str]) -> Mapping[str, Tried] | None:
+    """Return this node's record of fencing attempts by target node, or None if it cannot be read."""
     path = Path(settings.state_dir) / fencing_record.NAME
     try:
         return fencing_record.parse(path.read_bytes()) or {}
@@ -157,13 +165,15 @@ def _own_record(settings: Settings, unseen: list[str]) -> Mapping[str, Tried] | 
 
 
 def _drills(settings: Settings) -> DrillRecord | None:
+    """Return the record of drills (failure rehearsals), or None if it cannot be read."""
     try:
         return read_drills(settings.state_dir)
-    except OSError:  # who may not read it has been told so of the file beside it
+    except OSError:  # the same problem has already been reported for the fencing record next to it
         return None
 
 
 def _of_cluster(facts: Facts, environ: Mapping[str, str], unseen: list[str]) -> tuple[Facts, str]:
+    """Add the state of the running cluster to `facts`. Return the new facts and a description of their sources."""
     blind = msgspec.structs.replace(facts, is_cib_seen=False), "quorate.toml and this machine"
     try:
         with Connection(facts.settings.run_dir, client="quorate doctor") as connection:
@@ -191,7 +201,9 @@ def _of_cluster(facts: Facts, environ: Mapping[str, str], unseen: list[str]) -> 
 
 
 def _troubles(settings: Settings, unseen: list[str]) -> tuple[protocol.Trouble, ...]:
-    """Asked for by itself: while the nodes are upgraded, a manager may not know the question yet."""
+    """Ask the manager for network problems. This is a separate query, because during an upgrade a manager may not know
+    it yet.
+    """
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
             asked = protocol.TroublesQuery(serial=connection.next_serial())
@@ -204,7 +216,7 @@ def _troubles(settings: Settings, unseen: list[str]) -> tuple[protocol.Trouble, 
 def _peers(
     settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], unseen: list[str]
 ) -> tuple[dict[str, Peer], list[courier.Examined]]:
-    """What the other nodes that are up say of themselves."""
+    """Ask the other online nodes to examine themselves. Return the facts by node name, and the raw reports."""
     names = tuple(node.name for node in status.nodes if node.in_view and node.manager and node.name != status.node)
     if not names:
         return {}, []
@@ -228,7 +240,8 @@ def _peers(
         except msgspec.MsgspecError:
             unseen.append(f"{name}: its answer is of another version")
             continue
-        earliest_ms, latest_ms = began * 1000 + told.took_ms, ended * 1000  # when it read its clock, by ours
+        # when the peer read its clock, by our clock
+        earliest_ms, latest_ms = began * 1000 + told.took_ms, ended * 1000
         peers[name] = Peer(
             version=told.version,
             digest=told.digest,
@@ -246,7 +259,7 @@ def _peers(
 
 
 def examined(config: Path) -> courier.Examined:
-    """What this node answers to the doctor on another one."""
+    """Examine this node, and return the report for a doctor that runs on another node."""
     began = time.time()
     digest, tried, took = "", None, {}
     identity, gap_ms = "", 0
@@ -263,7 +276,7 @@ def examined(config: Path) -> courier.Examined:
         found += [*machine.patching_problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
         if storage_files.has_sets(Path(settings.state_dir)):
             found += storage_files.problems()
-    except SettingsError as error:  # it was changed since the node was started
+    except SettingsError as error:  # the settings were edited after the node started
         found = [
             courier.MachineProblem(
                 place=say("flaws.in-file", file=each.source, place=each.key) if each.key else each.source,
@@ -288,7 +301,10 @@ def examined(config: Path) -> courier.Examined:
 
 
 def _renewal_gap_ms(settings: Settings) -> int:
-    """Return this node's longest gap between renewals. It is 0 if the manager does not answer, which the asking node sees for itself."""
+    """Return this node's longest gap between lease renewals.
+
+    It is 0 if the manager does not answer, which the querying node sees for itself.
+    """
     if not has_feeder(settings.watchdog.timeout_ms if settings.watchdog.device else 0, settings.arbiters):
         return 0
     try:

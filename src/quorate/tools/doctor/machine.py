@@ -1,4 +1,6 @@
-"""The doctor's looks at this machine: network cards, time zone, control groups, programs that patch it, and the store."""
+"""The checks of `quorate doctor` on the local machine: NICs, time zone, cgroups, automatic updaters and quorate's
+key-value store.
+"""
 
 from __future__ import annotations
 
@@ -25,16 +27,16 @@ from ..failure import CommandFailed
 from ..store import patroni
 from ..store.client import Absent, StoreConnection
 
-# Which interface and which card has an address, as `ip` tells; nothing where it cannot be asked.
+# Which interface and which NIC has each address, according to `ip`. The result is empty if `ip` cannot be run.
 
 
 _SECONDS = 5
-_ABOVE = ("vlan", "macvlan", "ipvlan")  # interfaces that share the card below them
-_SEVERAL = ("bond", "team")  # interfaces that are several cables
+_ABOVE = ("vlan", "macvlan", "ipvlan")  # interfaces that share the NIC below them
+_SEVERAL = ("bond", "team")  # interfaces that combine several links
 
 
 def own_cards() -> dict[str, Card]:
-    """This machine's network cards, by address."""
+    """Return this machine's network interfaces by IP address."""
     try:
         return parse_cards(decode_json(run(["ip", "-details", "-json", "address"], seconds=_SECONDS).data))
     except (NotChecked, ValueError):
@@ -42,6 +44,7 @@ def own_cards() -> dict[str, Card]:
 
 
 def parse_cards(interfaces: list[dict[str, Any]]) -> dict[str, Card]:
+    """Convert the output of `ip -details -json address` to interfaces by IP address."""
     by_name = {str(each.get("ifname")): each for each in interfaces}
     found: dict[str, Card] = {}
     for name, each in by_name.items():
@@ -57,7 +60,7 @@ def parse_cards(interfaces: list[dict[str, Any]]) -> dict[str, Card]:
 
 
 def _carrier(by_name: Mapping[str, dict[str, Any]], name: str) -> str:
-    """The interface at the bottom; "" where that is several cables, or out of sight."""
+    """Return the NIC that underlies an interface, or "" if it is a bond or team, or is not visible here."""
     for _ in by_name:
         kind = by_name[name].get("linkinfo", {}).get("info_kind", "")
         if kind in _SEVERAL:
@@ -71,12 +74,14 @@ def _carrier(by_name: Mapping[str, dict[str, Any]], name: str) -> str:
 
 
 class ZoneFacts(TypedDict):
+    """The name and the UTC offsets of a time zone."""
+
     zone: str
     offsets: tuple[int, ...]
 
 
 def own_zone(variable: str | None) -> ZoneFacts:
-    """The facts about this machine's time zone. `variable`: TZ of the daemons, None where it is not set."""
+    """Return the facts about this machine's time zone. `variable` is the daemons' TZ, or None if it is not set."""
     found, now = find_zone(variable, _read), int(time.time())
     name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if variable is None else found.name
     return ZoneFacts(zone=name or _offset_text(found.offset(now)), offsets=found.offsets(now))
@@ -116,7 +121,8 @@ def watchdog_identity(settings: Settings) -> str:
     )
 
 
-# Whether services can have control groups on this machine: without them quorate knows only the first process of each.
+# Whether services can have their own cgroups on this machine. Without them quorate knows only the main process of each
+# service.
 
 
 CGROUPS_CODE = "no-service-groups"
@@ -124,7 +130,7 @@ _MOUNTS = Path("/proc/self/mountinfo")
 
 
 def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
-    """The problem of a running node that has no cgroups to write to. What cannot be read says nothing."""
+    """Yield a problem if this running node has no writable cgroup2 mount. Yield nothing if the mounts cannot be read."""
     try:
         lines = kernel.read_lines(mounts)
     except OSError:
@@ -139,19 +145,25 @@ def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
 
 
 def _is_writable(before: str, behind: str) -> bool:
-    """proc_pid_mountinfo(5): the options of the mount are the sixth field, those of the file system the last one."""
+    """Return whether a mount is writable, given the parts of its mountinfo line before and after " - ".
+
+    See proc_pid_mountinfo(5): the mount options are the sixth field, and the file system's options are the last.
+    """
     fields = before.split(" ")
     options = fields[5].split(",") if len(fields) > 5 else []
     return "ro" not in options and "ro" not in behind.split(" ")[-1].split(",")
 
 
-# Other programs that patch this machine, and whether they heed the cluster: needrestart, unattended-upgrades, dnf-automatic.
+# Other programs that patch this machine, and whether they respect the cluster: needrestart, unattended-upgrades,
+# dnf-automatic.
 
 
 ROOT = Path("/")
-DELAY_SECONDS_MIN = 600  # in which another node has rebooted
-DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"  # after the file of unattended-upgrades, which sets 30 s
-_LOGIND = ("usr/lib/systemd", "lib/systemd", "run/systemd", "etc/systemd")  # a later one hides files of the same name
+DELAY_SECONDS_MIN = 600  # long enough for another node to reboot
+# sorts after the drop-in of unattended-upgrades, which sets 30 s
+DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
+# later directories override files of the same name
+_LOGIND = ("usr/lib/systemd", "lib/systemd", "run/systemd", "etc/systemd")
 _APT_REBOOTS = lazy_pattern(r'(?mi)^\s*Unattended-Upgrade::Automatic-Reboot\s+"(\w*)"')
 _DNF_REBOOTS = lazy_pattern(r"(?m)^\s*reboot\s*=\s*when-")
 _DELAY = lazy_pattern(r"(?m)^\s*InhibitDelayMaxSec\s*=\s*(.*?)\s*$")
@@ -172,6 +184,7 @@ _BYTES_MAX = 256 * 1024
 
 
 def patching_problems() -> Iterator[MachineProblem]:
+    """Yield a problem for each updater that would restart quorate or reboot this node without regard to the cluster."""
     if (ROOT / "usr/sbin/needrestart").exists() and not os.access(
         ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK
     ):
@@ -209,7 +222,7 @@ def _reboots_by_itself() -> bool:
 
 
 def _delay_seconds() -> int:
-    """How long logind waits for a lock. The last word counts."""
+    """Return how long logind waits for an inhibitor lock (InhibitDelayMaxSec). The last setting wins."""
     drop_ins = {path.name: path for each in _LOGIND for path in (ROOT / each).glob("logind.conf.d/*.conf")}
     files = (ROOT / "etc/systemd/logind.conf", *(drop_ins[name] for name in sorted(drop_ins)))
     word = ["5", *(word for path in files for word in _DELAY.findall(_text(path)))][-1]
@@ -228,8 +241,8 @@ def _text(path: Path) -> str:
         return ""
 
 
-# What the store of this node says that somebody must look at: why it stays closed, values that do not count any more, and a Patroni that
-# gives up too soon.
+# Problems of this node's key-value store that need an operator: why it stays closed, values that were set aside as no
+# longer valid, and a Patroni whose retry timeout is too short.
 
 
 STORE_CODE = "store-trouble"
@@ -244,11 +257,11 @@ PASSING = (
     "leaving",
     "slow",
     "too-many",
-)  # the cluster's own state says more of these
+)  # reasons for a closed store that the cluster's own status explains better
 
 
 def store_problems(settings: Settings) -> Iterator[MachineProblem]:
-    """The problems with the store of a node that runs."""
+    """Yield the problems with the store of a running node."""
     if settings.node not in settings.store.nodes:
         return
     try:
@@ -258,7 +271,7 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
         yield _store_problem(with_remedy(say("store.silent"), say("store.see-log")))
         return
     except CommandFailed:
-        return  # who asks may not, and root will hear of it
+        return  # the caller lacks permission; root will see any problem
     if looks.why not in PASSING:
         yield _store_problem(say(f"store.{looks.why}", node=looks.other))
     for path in looks.kept:

@@ -1,4 +1,9 @@
-"""Traps for storage sets in the files of this machine. They mean something only where there are such sets; the core sorts that out."""
+"""Checks this machine's LVM, udev, mdadm and SCSI target configuration for settings that endanger storage sets.
+
+A storage set is a RAID with its volumes that fails over between nodes. A "front" is the device-mapper device
+(`front-*`) through which a volume is exported. These problems matter only if the cluster has storage sets;
+`core/doctor` drops them otherwise.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.storage_sets import RAID
 
 FILE_BYTES_MAX = 1 << 20
-_LVM = ("etc/lvm/lvmlocal.conf", "etc/lvm/lvm.conf")  # what the first one says counts
+_LVM = ("etc/lvm/lvmlocal.conf", "etc/lvm/lvm.conf")  # settings in the first file take precedence
 _FILTER = lazy_pattern(r"^[^#\n]*\bglobal_filter\s*=\s*(\[[^\]#]*(?:\][^\]#\n]*)*\]|\"[^\"\n]*\")", re.MULTILINE)
 _OWNER = lazy_pattern(r"^[^#\n]*\bsystem_id_source\s*=\s*\"uname\"", re.MULTILINE)
 _QUOTED = lazy_pattern(r'"([^"\n]*)"')
@@ -31,6 +36,7 @@ _ASSEMBLY = "64-md-raid-assembly.rules"
 
 
 def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
+    """Yield the storage problems of this machine. A file that cannot be read is reported as a problem too."""
     looks = {
         "storage-lvm-filter": _lvm,
         "storage-udev-rules": _udev,
@@ -45,20 +51,20 @@ def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
 
 
 def has_sets(state: Path) -> bool:
-    """Whether what this node keeps of the configuration speaks of any."""
+    """Return whether the configuration stored on this node mentions a storage set."""
     try:
         return any(RAID.encode() in path.read_bytes() for path in (state / "cib").iterdir() if path.is_file())
     except OSError:
-        return False  # nothing was ever started here
+        return False  # the cluster has never run here
 
 
 def _problem(code: str, place: str, what: Said, remedy: Said, *lines: str) -> MachineProblem:
-    """A problem that is not fatal, with its remedy. `lines`: to write or to type, as they are."""
+    """Build a non-fatal problem with its remedy. `lines` are configuration lines or commands that are shown verbatim."""
     return MachineProblem(code=code, place=place, said=with_remedy(what, remedy), fatal=False, lines=lines)
 
 
 def _text(path: Path) -> str | None:
-    """The text of a file. None: there is no such file. Raises OSError for one that may not be read."""
+    """Return the text of a file, or None if it does not exist. Raises OSError if it cannot be read."""
     try:
         with path.open("rb") as file:
             return file.read(FILE_BYTES_MAX).decode(errors="replace")
@@ -67,6 +73,7 @@ def _text(path: Path) -> str | None:
 
 
 def _lvm(root: Path) -> Iterator[MachineProblem]:
+    """Check that LVM takes its system ID from the host name, and that its filter admits only MD devices."""
     texts = [text for name in _LVM if (text := _text(root / name)) is not None]
     if not texts:
         return
@@ -90,8 +97,10 @@ def _lvm(root: Path) -> Iterator[MachineProblem]:
 
 
 def is_admitted(patterns: list[str], device: str) -> bool:
-    """Whether an LVM filter admits a device, by the first pattern that fits: `a|REGEX|` or `r|REGEX|`, between any two equal signs. Source:
-    lvm.conf(5)."""
+    """Return whether an LVM filter admits a device. The first matching pattern decides.
+
+    A pattern is `a|REGEX|` (accept) or `r|REGEX|` (reject), with any character as the delimiter. Source: lvm.conf(5).
+    """
     for pattern in patterns:
         verdict, opening, rest = pattern[:1], pattern[1:2], pattern[2:]
         expression = rest.removesuffix(_CLOSING.get(opening, opening))
@@ -99,18 +108,25 @@ def is_admitted(patterns: list[str], device: str) -> bool:
             if compiled(expression).search(device):
                 return verdict == "a"
         except PatternError:
-            continue  # LVM says so itself
+            continue  # LVM reports an invalid pattern itself
     return True
 
 
 def _has_fronts(root: Path) -> bool:
-    """What a front needs is made when the first one starts; it can only be lost afterwards."""
+    """Return whether a volume is exported here.
+
+    What an export needs is created when the first one starts, so it can only go missing after that.
+    """
     names = [path / "dm/name" for path in (root / "sys/block").glob("dm-*")]
     return any((_text(name) or "").startswith("front-") for name in names)
 
 
 def _udev(root: Path) -> Iterator[MachineProblem]:
-    """Behind the rules of the device mapper, before those that read a disk: 10 and 13 as LVM numbers them, 55 and 60 in Debian."""
+    """Check that a udev rule keeps udev from reading the exported devices.
+
+    The rule must sort after the device mapper's rules and before those that read a disk: 10 and 13 in LVM's numbering,
+    55 and 60 in Debian's.
+    """
     if not _has_fronts(root):
         return
     folders = [root / name for name in _RULES if (root / name).is_dir()]
@@ -129,6 +145,7 @@ def _udev(root: Path) -> Iterator[MachineProblem]:
 
 
 def _assembly(root: Path) -> Iterator[MachineProblem]:
+    """Check that mdadm does not automatically assemble every RAID that it finds."""
     rules = [root / name / _ASSEMBLY for name in _RULES if (root / name / _ASSEMBLY).exists()]
     if not rules or rules[0].resolve() == Path("/dev/null"):
         return
@@ -145,12 +162,13 @@ def _assembly(root: Path) -> Iterator[MachineProblem]:
 
 
 def _reservations(root: Path) -> Iterator[MachineProblem]:
+    """Check that the directory exists in which the SCSI target keeps persistent reservations."""
     if not _has_fronts(root):
         return
     told = _text(root / "sys/kernel/config/target/dbroot")
     place = (
         told.strip().lstrip("/") if told else "etc/target" if (root / "etc/target").is_dir() else "var/target"
-    )  # as the kernel chooses
+    )  # the same order as in the kernel
     if not (root / place / "pr").is_dir():
         what = say("machine.no-reservations", path=f"/{place}/pr")
         yield _problem("storage-reservations", f"/{place}", what, say("machine.make-it"), f"mkdir -p /{place}/pr")

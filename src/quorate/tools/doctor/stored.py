@@ -1,4 +1,8 @@
-"""What a node has on its disk, read without a manager and without changing anything: the configuration, and how long agents need."""
+"""Reads a node's stored state for `quorate doctor`: the configuration, and how long resource agents took.
+
+This needs no running manager and changes nothing. A generation is a full snapshot of the CIB; journals hold the changes
+made after it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,9 @@ from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, parse_journ
 
 
 def read_configuration(directory: Path) -> Cib | None:
-    """The newest valid generation with what the journals have after it; None: nothing is stored yet. Raises OSError."""
+    """Return the newest valid generation with the journals replayed on it, or None if nothing is stored yet. Raises
+    OSError.
+    """
     try:
         names = [path.name for path in directory.iterdir()]
     except FileNotFoundError:
@@ -22,7 +28,7 @@ def read_configuration(directory: Path) -> Cib | None:
     for number in generations:
         generation = unsealed(number, (directory / f"cib-{number}.xml").read_bytes())
         if generation is None:
-            continue  # damaged: the manager passes it over, too
+            continue  # damaged; the manager skips it too
         try:
             return replayed(generation.xml, _records(directory, number, generation.position, journals)).cib
         except CibError:
@@ -31,7 +37,7 @@ def read_configuration(directory: Path) -> Cib | None:
 
 
 def _records(directory: Path, first: int, position: Position, journals: list[int]) -> list[tuple[Position, bytes]]:
-    """The records of the journals from `first` on, as long as each journal follows from the one before it."""
+    """Return the records of the journals from number `first` on, as long as each journal continues the previous one."""
     records: list[tuple[Position, bytes]] = []
     for number in (number for number in journals if number >= first):
         journal = parse_journal(number, (directory / f"journal-{number}").read_bytes())
@@ -45,8 +51,10 @@ def _records(directory: Path, first: int, position: Position, journals: list[int
 
 
 def read_durations(state: Path) -> dict[str, Took]:
-    """Read how long the agents of this node have needed, as its manager has written it down. Nothing where there is no such file, or it may
-    not be read."""
+    """Read the durations of this node's agent actions, as its manager recorded them.
+
+    The result is empty if the file is missing or unreadable.
+    """
     try:
         return parse((state / NAME).read_bytes())
     except OSError:

@@ -1,4 +1,4 @@
-"""What the doctor has found, in words, as JSON, and in one line."""
+"""Formats the findings of `quorate doctor` as a report, as JSON or as one line, and derives the exit code."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ..terminal import ALARM, BOLD, GREEN, YELLOW, paragraph, rule
 from .gathering import Gathered
 
 WIDTH = 100
-SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, as monitoring plugins have them
+SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
 _DOWN = "DOWN"
 _HEADS = {
     Severity.BROKEN: "CANNOT RUN",
@@ -33,8 +33,10 @@ COLOURS = (
 
 
 def exit_code(diagnosis: Diagnosis, gathered: Gathered) -> int:
-    """What is unsafe counts most; then that not everything could be looked at. What passes by itself, or is as it should be, is no
-    reason to call anybody."""
+    """Return the exit code. An unsafe finding takes precedence, then an incomplete check, then warnings.
+
+    Transient findings and intended states do not count, because they are no reason to alert anybody.
+    """
     worst = max(
         (finding.severity for finding in diagnosis.findings if not (finding.passes or finding.is_meant)), default=None
     )
@@ -44,7 +46,7 @@ def exit_code(diagnosis: Diagnosis, gathered: Gathered) -> int:
 
 
 def verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
-    """One line."""
+    """Return the one-line summary of a diagnosis."""
     counts = Counter(
         finding.severity
         for finding in diagnosis.findings
@@ -105,12 +107,13 @@ def _next_step(diagnosis: Diagnosis, gathered: Gathered) -> str:
 
 def _paragraph(finding: Finding, width: int) -> list[str]:
     remedy = in_words(finding.remedy)
-    lines = [line for line in finding.lines if line not in remedy]  # what it says by itself is not said twice
+    # do not repeat lines that the remedy already contains
+    lines = [line for line in finding.lines if line not in remedy]
     return [
         f"{_DOWN if finding.is_down else _HEADS[finding.severity]}  {finding.code}  [{in_words(finding.where)}]",
         *paragraph(_sentence(in_words(finding.what)), width, "  "),
         *paragraph("To do: " + _sentence(remedy, ":" if lines else "."), width, "  ", finding.lines),
-        *(f"    {line}" for line in lines),  # to be copied, so never broken
+        *(f"    {line}" for line in lines),  # never wrapped, so that they can be copied
     ]
 
 

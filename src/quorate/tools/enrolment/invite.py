@@ -1,7 +1,8 @@
-"""`quorate invite`: for some minutes, this node gives quorate.toml and the key to the nodes that are waited for.
+"""`quorate invite`: for a few minutes, this node hands out quorate.toml and the cluster key to the invited nodes.
 
-`Invitation` decides who gets them; the rest is the listener on the addresses of this node's links. The invitation ends when each
-node has its files, when the time is over, after some wrong codes, or by ctrl-C; its code is worth nothing then.
+Each invited node gets a one-time code, which the operator types into `quorate join` there. `Invitation` tracks which
+nodes may still get the files, and `Listener` serves them on the addresses of this node's links. The invitation ends
+when every node has its files, on timeout, after too many wrong codes, or on ctrl-C. Its codes are then invalid.
 """
 
 from __future__ import annotations
@@ -26,24 +27,24 @@ from .keys import Carried, carried
 from .talk import SECONDS, Talk, TalkBroken
 
 WRONG_MAX = 5
-TALKS_MAX = 8  # at once
+TALKS_MAX = 8  # open at the same time
 
 
 class Invitation(msgspec.Struct):
-    """The state of an invitation. `waiting`: nodes that may still fetch their files; `fetching`: that were sent the key just now; `unsure`:
-    that have not said that their files are written."""
+    """The state of an invitation."""
 
-    waiting: list[str]
-    fetching: list[str] = msgspec.field(default_factory=list)
+    waiting: list[str]  # Nodes that may still fetch their files.
+    fetching: list[str] = msgspec.field(default_factory=list)  # Nodes that have just been sent the key.
+    # Nodes that did not confirm that they wrote their files.
     unsure: list[str] = msgspec.field(default_factory=list)
-    wrong: int = 0
+    wrong: int = 0  # The number of wrong codes so far.
 
     @property
     def is_over(self) -> bool:
         return self.wrong >= WRONG_MAX or not (self.waiting or self.fetching)
 
     def choose(self, node: str) -> str:
-        """Why the node does not get the key; "" when it does, now and never again."""
+        """Allow a node to fetch the key, once only. Return "" on success, or else the reason for refusing."""
         if node not in self.waiting:
             return (
                 f"{node} is not invited, or has fetched its files already; `quorate invite {node}` invites it (again)"
@@ -58,13 +59,13 @@ class Invitation(msgspec.Struct):
             self.unsure.append(node)
 
     def lacking(self) -> str:
-        """The end of a sentence about the nodes that have not got their files; "" when all have."""
+        """Return a clause for the end of a message that names the nodes without their files, or "" if there are none."""
         names = ", ".join([*self.waiting, *self.fetching, *self.unsure])
         return f", and {names} did not get its files" if names else ""
 
 
 class Guest(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that is invited: its own code, and the addresses from which it may come."""
+    """An invited node, with its own code and the addresses from which it may connect."""
 
     name: str
     code: bytes
@@ -75,13 +76,14 @@ class Guest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def addresses_of(settings: Settings, node: str) -> tuple[str, ...]:
+    """Return the node's IP addresses on all network links."""
     return tuple(
         link.addresses[node] for link in settings.links if not isinstance(link, SerialLink) and node in link.addresses
     )
 
 
 class Listener:
-    """Serves one invitation; `say` gets a line about everything that happens."""
+    """The TCP server of one invitation. It calls `report` with one line for every event."""
 
     def __init__(
         self, invitation: Invitation, guests: Sequence[Guest], text: str, key: Carried, say: Callable[[str], None]
@@ -91,12 +93,15 @@ class Listener:
         self._text = text
         self._key = key
         self._say = say
-        self._talks: dict[asyncio.Task[None], str] = {}  # with whom, the oldest first
+        # the peer address of each connection's task, oldest first
+        self._talks: dict[asyncio.Task[None], str] = {}
         self._over = asyncio.Event()
 
     async def serve(self, addresses: Sequence[str], port: int, seconds: float, ready: Callable[[str], None]) -> None:
-        """Serve the invited nodes until the invitation is over or `seconds` are. `ready` gets an address that listens. Raises CommandFailed
-        when none can."""
+        """Serve the invited nodes until the invitation is over or `seconds` have passed.
+
+        Once it listens, call `on_ready` with one of its addresses. Raises CommandFailed if it cannot listen on any.
+        """
         servers: list[asyncio.Server] = []
         troubles = []
         try:
@@ -117,7 +122,7 @@ class Listener:
                 async with asyncio.timeout(seconds):
                     await self._over.wait()
             except TimeoutError:
-                pass  # who has not come stands in the invitation
+                pass  # the invitation records which nodes did not connect
         finally:
             for server in servers:
                 server.close()
@@ -136,8 +141,11 @@ class Listener:
         talk.add_done_callback(self._talks.pop)
 
     def _has_room(self) -> bool:
-        """Whether there is room for one more connection. To make room, the oldest goes that is at no invited node's address: who connects
-        and says nothing keeps nobody out."""
+        """Return whether one more connection can be accepted.
+
+        At the limit, cancel the oldest connection that is not from an invited node's address, so that idle clients
+        cannot lock anybody out.
+        """
         if len(self._talks) < TALKS_MAX:
             return True
         expected = [address for guest in self._guests.values() for address in guest.addresses]
@@ -155,9 +163,10 @@ class Listener:
                 self._over.set()
 
     async def _give(self, talk: Talk, peer: str) -> None:
+        """Authenticate a joining node by its code and address, then send it the configuration and the key."""
         try:
             code = await talk.invite(*self._guests)
-            await talk.receive(enrolment.Proof)  # so that a recorded greeting gets nothing
+            await talk.receive(enrolment.Proof)  # so that a replayed handshake gets nothing
         except Forged:
             self._invitation.wrong += 1
             self._say(f"{peer}: wrong code ({self._invitation.wrong} of {WRONG_MAX}, then the invitation ends)")
@@ -191,8 +200,8 @@ class Listener:
             said = await talk.receive(enrolment.Written)
             problem = said.why if isinstance(said, enrolment.Refusal) else ""
         except Forged:
-            pass  # as if nothing had been said
-        finally:  # also when it fell silent, or the time is over
+            pass  # treated as if there had been no reply
+        finally:  # also if the peer went silent or the invitation timed out
             self._invitation.finish(choice.node, is_written=not problem)
             if problem:
                 again = f"look there, and `quorate invite {choice.node}` again"
@@ -202,14 +211,19 @@ class Listener:
 
 
 def is_among(peer: str, addresses: Collection[str]) -> bool:
-    """Whether a peer's address is one of these. Addresses may be written in several ways; the peer's can name its interface."""
+    """Return whether a peer's address is one of `addresses`.
+
+    An address can be written in several ways, and the peer's may name its interface (`%eth0`).
+    """
     plain = ipaddress.ip_address(peer.partition("%")[0])
     return any(plain == ipaddress.ip_address(each.partition("%")[0]) for each in addresses)
 
 
 def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port: int = enrolment.PORT) -> int:
-    """Invite nodes, and wait until they have fetched their files. `text`: the file that the new nodes get, of `settings`. Raises
-    CommandFailed."""
+    """Invite nodes, and wait until they have fetched their files.
+
+    `text` is the quorate.toml that the new nodes get, and `settings` is its parsed form. Raises CommandFailed.
+    """
     key = carried(settings)
     addresses = [link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)]
     if not addresses:
@@ -233,7 +247,7 @@ def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port
             click.echo(f"Type this within {minutes} min on {name}, as root:\n")
             if sys.stdout.isatty():
                 click.echo(f"    quorate join {there}\n\nand this code when it asks:\n\n    {code}\n")
-            else:  # scripts take the whole line from here
+            else:  # scripts parse this line
                 click.echo(f"    quorate join {there} {code}\n")
         click.echo(
             "Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation."
@@ -257,7 +271,10 @@ def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port
 
 
 def invited(settings: Settings, named: Sequence[str], up: Collection[str]) -> list[str]:
-    """The nodes that may fetch their files. Raises CommandFailed for a name that is none, and when there is nobody."""
+    """Return the nodes to invite: `names`, or else all other nodes that are not online.
+
+    Raises CommandFailed for an unknown name, or if there is no node to invite.
+    """
     others = [node.name for node in settings.nodes if node.name != settings.node]
     for name in named:
         if name == settings.node:

@@ -1,7 +1,7 @@
-"""The cluster's key as an invitation carries it, and the files that a new node needs for its engine beside quorate.toml.
+"""The cluster key in the form that `quorate invite` sends, and the files besides quorate.toml that a new node needs.
 
-The embedded engine has a key file of ours; Corosync has one of its own, which goes as base64, and a configuration that is made of the
-same settings.
+The files depend on the engine (the membership and messaging layer). The embedded engine uses quorate's key file.
+Corosync has its own key, which is sent as base64, and a corosync.conf that is generated from the same settings.
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ from ..node_files import read_keys
 
 
 class Carried(msgspec.Struct, frozen=True, kw_only=True):
-    """A key as it travels to a new node. `marks`: by which a key that is there already is known again; they tell nothing of it."""
+    """A key in the form that is sent to a new node."""
 
     text: str
+    # Fingerprints that identify a key that is already installed. They reveal nothing about the key.
     marks: tuple[str, ...]
 
     def __repr__(self) -> str:
@@ -35,7 +36,7 @@ class Carried(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def carried(settings: Settings) -> Carried:
-    """This node's key. Raises AuthKeyError."""
+    """Load this node's key for sending. Raises AuthKeyError."""
     return _corosyncs() if settings.engine == "corosync" else of_file(read_keys(Path(settings.key_file)))
 
 
@@ -57,12 +58,12 @@ def _corosyncs() -> Carried:
 
 
 def place_of(settings: Settings) -> Path:
-    """Where a new node has its key."""
+    """Return the path of a new node's key file."""
     return corosync_conf_path().with_name("authkey") if settings.engine == "corosync" else Path(settings.key_file)
 
 
 def marks_at(settings: Settings) -> tuple[str, ...]:
-    """The fingerprints of the key that is there; none for one that cannot be used."""
+    """Return the fingerprints of the installed key, or none if it is missing or unusable."""
     path = place_of(settings)
     try:
         if settings.engine == "corosync":
@@ -73,7 +74,9 @@ def marks_at(settings: Settings) -> tuple[str, ...]:
 
 
 def files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]:
-    """Each with its content and mode, the key first. Raises ValueError for what is no key."""
+    """Return the path, content and mode of each file to write, the key first. Raises ValueError if `text` is not a
+    valid key.
+    """
     place = place_of(settings)
     if settings.engine != "corosync":
         return [(place, text.encode(), 0o600)]

@@ -1,10 +1,12 @@
 """The conversation of an invitation on a stream: the handshake with the code (`quorate.base.handshake`), then sealed
 messages with their length.
 
-So a recording of it stays closed, also to who learns the code later. Up to version 0.1.0 the keys were made of the code alone. What such a
-version says is known by its first bytes: it gets no key, and is told that the versions differ.
+A handshake that is authenticated with the invitation code (`quorate.handshake`) is followed by encrypted,
+length-prefixed messages. Recorded traffic cannot be decrypted, even by someone who learns the code later. Up to version
+0.1.0 the keys were derived from the code alone. Such a peer is recognized by its first bytes: it gets no key, and is
+told that the versions differ.
 
-Whatever does not keep to it ends the conversation: `TalkBroken`, or `Forged` for what does not open.
+Any protocol violation ends the exchange, with `TalkBroken`, or with `Forged` for data that fails authentication.
 """
 
 from __future__ import annotations
@@ -21,21 +23,21 @@ from quorate.model.messages import enrolment
 
 LANGUAGE = handshake.Language(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
 OLDER_MAGIC = b"quorate-enrol-1\n"
-OLDER_REST = 32  # bytes that follow it, on either side
-SECONDS = 20.0  # for one conversation, on either side
+OLDER_REST = 32  # the number of bytes that follow the old magic, in either direction
+SECONDS = 20.0  # the time limit for one exchange, on both ends
 _T = TypeVar("_T")
 
 
 class TalkBroken(Exception):
-    """The other side speaks something else, or too much, or went away."""
+    """The peer speaks another protocol, sent too much, or closed the connection."""
 
 
 class OtherVersion(TalkBroken):
-    """What answers, if anything does, is no invitation of this version."""
+    """The peer, if it answers at all, does not speak this version of the invitation protocol."""
 
 
 class Talk:
-    """One side's. It begins with `join` or `invite`."""
+    """One end of the channel. Call `join` or `invite` first, to run the handshake."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
@@ -44,7 +46,9 @@ class Talk:
         self._seal: handshake.Seal | None = None
 
     async def join(self, code: bytes) -> None:
-        """The new node speaks first, so that a port scan learns nothing. Raises Forged, Broken."""
+        """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises Forged,
+        Broken.
+        """
         caller = handshake.Caller(LANGUAGE, handshake.Secret(code))
         self._writer.write(caller.hello)
         try:
@@ -62,10 +66,10 @@ class Talk:
         self._seal = caller.finish(magic + await self._exactly(HELLO_BYTES - MAGIC_BYTES))
 
     async def invite(self, *codes: bytes) -> bytes:
-        """Which of the codes the new node has. Raises Forged, Broken."""
+        """Run the handshake as the inviting node, and return the code that the new node has. Raises Forged, Broken."""
         magic = await self._exactly(MAGIC_BYTES)
         if magic == OLDER_MAGIC:
-            await self._exactly(OLDER_REST)  # else the kernel throws the answer away
+            await self._exactly(OLDER_REST)  # with unread data, the kernel would discard the reply
             self._writer.write(LANGUAGE.magic + bytes(OLDER_REST))
             raise OtherVersion(
                 "its quorate is older, and a recording of what it asks for could be opened later. Nothing was given to it. "
@@ -90,7 +94,9 @@ class Talk:
             raise TalkBroken(error.strerror or "the connection ended") from None
 
     async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
-        """Authentic before it is read. Raises Forged, Broken."""
+        """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises Forged,
+        Broken.
+        """
         assert self._seal is not None
         data = self._seal.open(await _whole(frames.read(self._reader, self._bytes_max)))
         try:

@@ -1,4 +1,5 @@
-"""`quorate explain`: why a resource is where it is, why not elsewhere, what would move it, and why it does not run.
+"""`quorate explain`: why a resource runs where it does, why not elsewhere, what would move it, and why it is stopped.
 
-`causes` makes values of what the scheduler recorded; `trials` asks the scheduler what a change would do; `text` words both.
+`causes` turns the scheduler's records into data, `trials` asks the scheduler what a change would do, and `text` formats
+both.
 """

@@ -1,4 +1,8 @@
-"""What the scheduler recorded of one decision, as values: each cause names its constraint, attribute, failure or option."""
+"""Builds an `Explanation` of one resource's placement from the reasons that the scheduler recorded.
+
+Each cause (a `Because`) names its constraint, attribute, failure or option. `quorate explain` formats the result as
+text or JSON.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ _OF_ALL_INSTANCES = (Cause.FAIL_COUNT, Cause.FAILURE)
 
 
 def find(ws: WorkingSet, name: str) -> Resource | None:
-    """A resource by its id; an anonymous clone's primitive by its plain name stands for the clone."""
+    """Return the resource with this id. The plain name of an anonymous clone's primitive gives the clone."""
     found = ws.resource_by_id.get(name)
     if found is not None:
         return found
@@ -31,8 +35,11 @@ def find(ws: WorkingSet, name: str) -> Resource | None:
 
 
 def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) -> Explanation:
-    """Explain where a primitive runs, and why. `done` was scheduled with `explained=True`; `rsc` is a primitive of its working set.
-    `asked`: resources that depend on this one, and for whose sake it is explained."""
+    """Explain where a primitive runs, and why.
+
+    `plan` must have been scheduled with `explained=True`, and `rsc` is a primitive of its working set. `visited` holds
+    the indexes of the dependent resources whose explanation led to this one.
+    """
     ws = done.working_set
     assert ws is not None
     chosen = rsc.assigned
@@ -50,7 +57,7 @@ def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) 
         result.nodes.append(_view(ws, rsc, node, None if is_stopped else chosen, recorded))
     if is_stopped:
         result.not_running = list(stopped.why_stopped(ws, rsc, result))
-    elif not will_run(rsc):  # one that runs and may not go on, too
+    elif not will_run(rsc):  # this includes a running resource that may not keep running
         result.not_running = list(stopped.why_not_started(ws, rsc))
     elif chosen not in rsc.running_on and stopped.is_unsupported(rsc):
         result.not_running = [Because(kind="unsupported", resource=rsc.id)]
@@ -71,8 +78,10 @@ def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) 
 
 
 def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
-    """The nodes for which a resource's place is explained. The container of a bundle is there for its own instance, and this runs nowhere
-    else. That needs no reason."""
+    """Return the nodes that a resource's explanation covers.
+
+    A bundle's container node exists for its own instance, which runs nowhere else. That needs no explanation.
+    """
     bundle = rsc.top_with_bundle.bundle
     own = (
         [each.node for each in bundle.replicas if each.child is rsc and each.node is not None]
@@ -84,7 +93,10 @@ def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
 
 
 def _needed(done: Schedule, rsc: Resource, view: Explanation, asked: frozenset[int]) -> Because | None:
-    """What it cannot run without and what does not run either, with the cause of that: the last in a row of such resources."""
+    """Return the cause that a resource on which `rsc` depends does not run either, with the reason for that.
+
+    In a chain of such dependencies, the last one is named.
+    """
     ws = done.working_set
     assert ws is not None
     names = [each.resource for each in view.not_running if each.kind == "ordering"]
@@ -111,7 +123,7 @@ def _needed(done: Schedule, rsc: Resource, view: Explanation, asked: frozenset[i
 
 
 def _around(rsc: Resource) -> list[str]:
-    """What is around a resource that runs inside a bundle: its container, and the connection into it."""
+    """Return the ids of the container and the remote connection of a resource that runs inside a bundle."""
     bundle = rsc.top_with_bundle.bundle
     replicas = (
         [each for each in bundle.replicas if each.child is rsc] if bundle is not None and bundle.has_our_daemon else []
@@ -124,7 +136,11 @@ def _forbids(cause: Because) -> bool:
 
 
 def main_cause(view: Explanation, told: Sequence[Because] = ()) -> Because | None:
-    """The one that says best why it does not run; None where only others know it, or it is `told`."""
+    """Return the cause that best explains why a resource does not run.
+
+    Causes in `reported` are skipped in `view.not_running`. Return None if no cause is left or the cause lies with other
+    resources.
+    """
     found = [each for each in view.not_running if each.kind != NO_NODE and each not in told]
     found += view.blocked
     closed = sorted((node for node in view.nodes if node.verdict in ("forbidden", "unavailable")), key=_remoteness)
@@ -135,21 +151,23 @@ def main_cause(view: Explanation, told: Sequence[Because] = ()) -> Because | Non
 
 
 def _remoteness(node: NodeView) -> tuple[bool, bool]:
-    """What keeps a resource from a node that is here says more than that another one is away, or never takes it."""
+    """Sort the most informative nodes first: those that are online and on which the resource is allowed at all."""
     return node.score is None, any(each.kind in ("node-offline", "node-unclean") for each in node.because)
 
 
 def _recorded(ws: WorkingSet, rsc: Resource) -> list[Reason]:
-    """Causes of the resource's own scores. A colocation counts by what it changed, not by what it asked for."""
+    """Return the reasons behind the resource's own scores. A colocation counts with the change that it caused, not its
+    configured score.
+    """
     found = [reason for reason in rsc.reasons if reason.cause is not Cause.COLOCATION]
-    for holder in list(stopped.holders(rsc))[1:]:  # what an instance cannot do, none of its clone can
+    for holder in list(stopped.holders(rsc))[1:]:  # a failure of one instance applies to its whole clone
         found += [reason for reason in holder.reasons if reason.cause in _OF_ALL_INSTANCES]
     if rsc.blocked or stopped.unmanaged(ws, rsc) is None:
         found = [reason for reason in found if reason.cause is not Cause.UNMANAGED]
     if ws.ledger is not None:
         found += ws.ledger.of(rsc)
         if rsc.parent is not None:
-            # limits that stand in the collective: its own locations are among the instance's already
+            # bans on the parent; its location constraints are already among the instance's reasons
             found += [reason for reason in ws.ledger.of(rsc.parent) if reason.score <= -INFINITY]
     return found
 
@@ -177,6 +195,7 @@ def _view(ws: WorkingSet, rsc: Resource, node: Node, chosen: Node | None, record
 
 
 def _value(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Because]:
+    """Convert one of the scheduler's reasons to the causes that are shown for it."""
     node = ws.nodes[reason.node].name if reason.node >= 0 else None
     kind, subject, score = kind_of(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
@@ -212,7 +231,8 @@ def _value(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Because]:
         )
         yield from found or [Because(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)]
     elif reason.cause is Cause.LOCATION and node is not None:
-        if explanation.constraint(ws, str(subject)) is None:  # the strategy for the health of nodes
+        # not a configured constraint, so it comes from node-health-strategy
+        if explanation.constraint(ws, str(subject)) is None:
             told = explanation.health_behind(ws.nodes[reason.node])
             yield Because(kind=kind_of(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=told)
         else:
@@ -229,7 +249,7 @@ def _number(value: int) -> str:
 
 
 def _node_state(node: Node) -> Iterator[Because]:
-    """Why a node takes nothing now."""
+    """Yield the reasons why a node cannot run any resource now."""
     if node_available(node):
         return
     if node.unclean:

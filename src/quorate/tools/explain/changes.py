@@ -1,4 +1,7 @@
-"""What can be changed on a copy of the CIB, to ask the scheduler what would follow."""
+"""Edits that `trials` applies to a copy of the CIB, to ask the scheduler what each would lead to.
+
+Some functions edit the CIB `root` directly. Those named `..._edit` return a function that does so.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 
 from .explanation import HEALTH
 
-IMPLIED = "explain-trial"  # how the ids begin that a change adds
+IMPLIED = "explain-trial"  # the prefix of the ids of all elements that an edit adds
 
 
 def remove_constraint(root: etree._Element, identifier: str) -> None:
@@ -25,7 +28,7 @@ def remove_constraint(root: etree._Element, identifier: str) -> None:
 
 
 def spare(root: etree._Element, identifier: str, node: str) -> None:
-    """The rules of the location hold on all nodes but this one."""
+    """Rewrite the rules of a location constraint so that they apply to all nodes except `node`."""
     for element in root.iterfind("configuration/constraints/rsc_location"):
         for rule in element.findall("rule") if element.get("id") == identifier else ():
             if rule.get("id-ref") is not None:
@@ -67,6 +70,8 @@ def configured(root: etree._Element, rsc: Resource) -> etree._Element | None:
 
 
 def meta(rsc: Resource, name: str, value: str) -> Callable[[etree._Element], None]:
+    """Return an edit that sets a meta attribute of a resource."""
+
     def apply(root: etree._Element) -> None:
         element = configured(root, rsc)
         if element is None:
@@ -83,6 +88,8 @@ def meta(rsc: Resource, name: str, value: str) -> Callable[[etree._Element], Non
 
 
 def prefer(resource: str, node: str, score: int) -> Callable[[etree._Element], None]:
+    """Return an edit that adds a location constraint for `resource` on `node`."""
+
     def apply(root: etree._Element) -> None:
         constraints = root.find("configuration/constraints")
         if constraints is not None:
@@ -106,7 +113,7 @@ def option(root: etree._Element, name: str, value: str) -> None:
 
 
 def with_device(root: etree._Element) -> None:
-    """A fence device that works."""
+    """Add a fence device, which the scheduler assumes to work."""
     resources = root.find("configuration/resources")
     if resources is not None:
         etree.SubElement(
@@ -115,6 +122,8 @@ def with_device(root: etree._Element) -> None:
 
 
 def standby(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Element], None]:
+    """Return an edit that puts a node into standby, or takes it out."""
+
     def apply(root: etree._Element) -> None:
         for path in ("configuration/nodes/node", "status/node_state"):
             for element in root.iterfind(path):
@@ -144,6 +153,7 @@ def online(ws: WorkingSet, root: etree._Element, node: str) -> None:
 
 
 def clean(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> None:
+    """Simulate a cleanup of `rsc` on `node`: remove its fail counts and its operation history there."""
     names = {fail_name(part) for part in primitives(rsc)}
     histories = {part.history_id for part in primitives(rsc)} | names
     running = {
@@ -166,7 +176,7 @@ def clean(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> Non
 
 
 def _probed(history: etree._Element, role: Role) -> None:
-    """What the probe will find that follows a clean-up."""
+    """Replace a running resource's history with the result of the probe that follows a cleanup."""
     for entry in list(history):
         history.remove(entry)
     name, rc = history.get("id", ""), "8" if role is Role.PROMOTED else "0"

@@ -22,7 +22,9 @@ from . import causes, text, trials
 
 
 def read_cib(call: Invocation, file: str | None) -> etree._Element:
-    """Read the CIB from the file, or from the cluster. CommandFailed with Pacemaker's code."""
+    """Read the CIB from the file, or from the cluster if `file` is None. Raises CommandFailed with Pacemaker's exit
+    code.
+    """
     if file is not None:
         try:
             data = call.read_file(file)
@@ -38,7 +40,9 @@ def read_cib(call: Invocation, file: str | None) -> etree._Element:
 
 
 def status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
-    """What the manager of a running cluster says beside its CIB, such as what it waits for; None for a file."""
+    """Return the manager's status without the CIB, which includes what the cluster is waiting for. Return None for a
+    file.
+    """
     if file is not None or is_offline(call):
         return None
     with closing(open_backend(call)) as backend:
@@ -46,12 +50,13 @@ def status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
 
 
 def standstill(call: Invocation, file: str | None) -> tuple[protocol.Waiting, ...]:
-    """What the running cluster waits for; a file waits for nothing."""
+    """Return what the running cluster is waiting for, or nothing for a file."""
     reply = status(call, file)
     return reply.waiting if reply is not None else ()
 
 
 def moment(call: Invocation, root: etree._Element, file: str | None) -> LocalTime:
+    """Return the time to schedule for: a file's execution-date if it has one, else the current time."""
     recorded, now = root.get("execution-date"), call.now()
     return (
         LocalTime(int(recorded), now.zone)
@@ -68,7 +73,10 @@ def answer(
     as_json: bool,
     waiting: tuple[protocol.Waiting, ...] = (),
 ) -> str:
-    """The whole output. CommandFailed(NOSUCH) for a name that names nothing. Where the scheduler fails, it would fail here, too."""
+    """Return the complete output for one resource. Raises CommandFailed(NOSUCH) for an unknown resource or node.
+
+    If the cluster reports that its scheduler fails, it is not run here, because it would fail too.
+    """
     if any(each.code == "scheduler" for each in waiting):
         if as_json:
             return json.dumps(
@@ -112,8 +120,10 @@ def _plain(waiting: tuple[protocol.Waiting, ...]) -> list[object]:
 
 
 def holds_up(view: causes.Explanation, waiting: tuple[protocol.Waiting, ...]) -> bool:
-    """Whether a start that the scheduler has planned does not come while the cluster waits: for everybody, or for a lost node on which
-    this may run."""
+    """Return whether a planned start is held up because the cluster is waiting.
+
+    The wait either blocks all resources, or concerns a lost node on which this resource may still run.
+    """
     if view.node is None or view.node in view.running_on or view.not_running:
         return False
     lost = {*view.running_on, *(each.node for each in view.awaited if each.node)}
@@ -121,5 +131,7 @@ def holds_up(view: causes.Explanation, waiting: tuple[protocol.Waiting, ...]) ->
 
 
 def _lost_node(waiting: protocol.Waiting) -> object:
-    """Whom it is about. The manager of an earlier release sends a text only, which begins with the name."""
+    """Return the node that a wait concerns. A manager of an earlier release sends only a text, which begins with the
+    node's name.
+    """
     return waiting.text.partition(" ")[0] if waiting.said is None else waiting.said.fields.get("node")

@@ -1,4 +1,8 @@
-"""An explanation as values: each cause names its constraint, attribute, failure or option."""
+"""The data types of `quorate explain`, and helpers that find the details of a cause.
+
+An `Explanation` covers one primitive. It consists of causes (`Because`), each of which names its constraint, attribute,
+failure or option.
+"""
 
 from __future__ import annotations
 
@@ -24,50 +28,56 @@ from quorate.model.words import in_words
 
 
 class Because(msgspec.Struct, frozen=True, kw_only=True):
-    """One cause in an explanation. `kind` says what `subject` is: a constraint's id, an attribute, an option, an operation or a
-    resource."""
+    """One cause in an explanation.
 
-    kind: str  # Cause in lower case with dashes: location, colocation, fail-count, standby, ...
+    `kind` determines what `subject` is: the id of a constraint, an attribute, an option, an operation or a resource.
+    """
+
+    kind: str  # a `Cause` in lower case with dashes: location, colocation, fail-count, standby, ...
     subject: str | None = None
-    resource: str | None = None  # the other resource of a colocation or an order; the holder of an option
+    # the other resource of a colocation or an order, or the resource on which an option is set
+    resource: str | None = None
     node: str | None = None
     score: int | None = None
     detail: str | None = None
-    said: Sentence | msgspec.UnsetType = msgspec.UNSET  # the detail, with its code
-    lasts: bool = False  # of a failure: it comes again unless somebody mends its cause
-    behind: Because | None = None  # why that is so: of another resource that is needed, or the last of several failures
+    said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `detail` as a localized message, with its code
+    lasts: bool = False  # for a failure: it will recur until its cause is fixed
+    # the underlying cause: why a needed resource does not run, or the last of several failures
+    behind: Because | None = None
 
 
 def of_fencing(kind: str, node: str, reason: Said | None) -> Because:
-    """The cause that a node must be fenced, and why."""
+    """Build the cause that a node must be fenced, with the reason."""
     said = reason if isinstance(reason, Sentence) else msgspec.UNSET
     return Because(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=said)
 
 
 class NodeView(msgspec.Struct, kw_only=True):
-    """What speaks for and against one node. `verdict`: chosen, possible (another scored higher), forbidden, unavailable."""
+    """How one node was rated for a resource, and why."""
 
     node: str
-    verdict: str
+    verdict: str  # chosen, possible (another node scored higher), forbidden or unavailable
     score: int | None  # None: the node was never allowed (asymmetric cluster)
     because: list[Because] = msgspec.field(default_factory=list)
 
 
 class Explanation(msgspec.Struct, kw_only=True):
-    """The explanation for one primitive. An instance of a clone or a member of a group has one of its own."""
+    """The explanation for one primitive. Each clone instance and each group member has its own."""
 
     resource: str
-    role: str  # now
+    role: str  # the current role
     running_on: list[str]
     next_role: str
-    node: str | None  # where it will be
+    node: str | None  # the node on which it will run
     score: int | None
     nodes: list[NodeView] = msgspec.field(default_factory=list)
-    not_running: list[Because] = msgspec.field(default_factory=list)
-    not_promoted: list[Because] = msgspec.field(default_factory=list)  # where no instance of its clone is
-    awaited: list[Because] = msgspec.field(default_factory=list)  # what comes before its start
+    not_running: list[Because] = msgspec.field(default_factory=list)  # why it will not run
+    # why no instance of its clone is promoted
+    not_promoted: list[Because] = msgspec.field(default_factory=list)
+    awaited: list[Because] = msgspec.field(default_factory=list)  # what its start waits for
     blocked: list[Because] = msgspec.field(default_factory=list)  # what keeps the cluster from acting on it
-    failures: list[Because] = msgspec.field(default_factory=list)  # in its history, those that no other cause names
+    # failures in its history that no other cause mentions
+    failures: list[Because] = msgspec.field(default_factory=list)
 
 
 def kind_of(cause: Cause) -> str:
@@ -77,16 +87,17 @@ def kind_of(cause: Cause) -> str:
 FAILURE = kind_of(Cause.FAILURE)
 
 
-# What has failed, as causes: which operation, where, and whether it would fail again.
-# Instances of an anonymous clone share their failures: what has failed on a node keeps all of them from it.
+# Failures as causes: which operation failed, where, and whether it would fail again. The instances of an anonymous
+# clone share their failures: a failure on a node keeps all of them off that node.
 
 
-# Codes of OCF: a wrong parameter, an action that the agent does not have, rights, something that is not installed, a wrong configuration
+# OCF exit codes of failures that recur: invalid parameter, unimplemented action, insufficient privileges, not
+# installed, misconfigured.
 LASTING_CODES = frozenset({"2", "3", "4", "5", "6"})
 
 
 def kin(rsc: Resource) -> Sequence[Resource]:
-    """The resource, or all instances of the clone that it cannot be told apart from."""
+    """Return the resources that share failures with `rsc`: all its instances in an anonymous clone, else only `rsc`."""
     clone = rsc.enclosing_clone
     if clone is None or rsc.unique:
         return (rsc,)
@@ -94,8 +105,10 @@ def kin(rsc: Resource) -> Sequence[Resource]:
 
 
 def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because]:
-    """The last failure of these there that is still in the history; empty if there is none. None: on another node, and it counts for
-    all."""
+    """Return the latest failure of `parts` on `node` that is still in the history, as a list of at most one cause.
+
+    If `node` is None, take the latest failure on any node, and say that it counts for all nodes.
+    """
     found = [(each, part) for part in parts for each in part.failures if node in (None, each.node.index)]
     found = sorted(found, key=lambda pair: pair[0].last_change or 0)[-1:]
     causes = [failure(part, operation) for operation, part in found]
@@ -103,7 +116,7 @@ def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because
 
 
 def failures_of(rsc: Resource) -> list[Because]:
-    """The newest first, once for each operation and node."""
+    """Return a resource's failures, newest first, one for each operation and node."""
     return list({(each.key, each.node.index): failure(rsc, each) for each in reversed(rsc.failures)}.values())
 
 
@@ -123,13 +136,14 @@ def because_of(because: Because, said: Sentence) -> Because:
 
 
 def ending(operation: Operation) -> Sentence:
-    """The code that was recorded, whatever the scheduler makes of it, and why."""
+    """Describe an operation's recorded exit code and exit reason, regardless of how the scheduler interprets the code."""
     rc, why = operation.xml.get("rc-code", str(operation.rc)), exit_reason(operation.xml)
     return say("reasons.rc-why", rc=rc, why=why) if why else say("reasons.rc", rc=rc)
 
 
-# What stands behind a cause: the attribute a rule looks at, a node's health, the capacity that is short, the score that is missing.
-# Each answer is a few words with the values of the moment ("pingd is 0"); who asks puts them beside the cause.
+# The details behind a cause: the attribute that a rule tests, a node's health, a lack of capacity, a missing promotion
+# score. Each function returns a short phrase with the current values ("pingd is 0"), which the caller shows next to the
+# cause.
 
 
 HEALTH = "#health"
@@ -140,7 +154,9 @@ def constraint(ws: WorkingSet, identifier: str) -> etree._Element | None:
 
 
 def attributes_behind(ws: WorkingSet, identifier: str, node: Node) -> str | None:
-    """What the rules of a location that hold on the node look at there. None: it has no rule about attributes of nodes."""
+    """Describe the node attributes that the matching rules of a location constraint test on `node`, or return None if
+    there are none.
+    """
     element = constraint(ws, identifier)
     given = RuleInput(now=ws.now, node_attributes=node.attributes)
     found: list[str] = []
@@ -158,7 +174,7 @@ def attributes_behind(ws: WorkingSet, identifier: str, node: Node) -> str | None
 
 
 def health_behind(node: Node) -> str | None:
-    """All health attributes that are not green."""
+    """Describe the node's health attributes that are not green, or return None if there are none."""
     return (
         ", ".join(
             _value(name, node)
@@ -174,7 +190,9 @@ def _value(name: str, node: Node) -> str:
 
 
 def shortage(rsc: Resource, node: Node) -> str | None:
-    """The capacities of which the node has too little for the resource and what must be with it. None if there are none."""
+    """Describe the capacities that the node lacks for the resource and those colocated with it, or return None if it
+    lacks none.
+    """
     needs: dict[str, int] = {}
     left = dict(node.capacity)
     for part in colocated_resources(rsc):
@@ -191,7 +209,11 @@ def shortage(rsc: Resource, node: Node) -> str | None:
 
 
 def missing(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
-    """The clone of an order that asks for some of its instances: its id, how many it takes, and how many there will be."""
+    """Describe an order that needs some instances of a clone to run first.
+
+    Return the clone's id, the number of instances required, and a text that says how many can run. Return None if the
+    first resource is not a clone.
+    """
     element = constraint(ws, identifier)
     clone = find_resource(ws, element.get("first")) if element is not None else None
     if clone is None or clone.clone is None:
@@ -202,7 +224,9 @@ def missing(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
 
 
 def no_promotion(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
-    """(attribute, words) when the agents' scores are why nothing is promoted."""
+    """Yield (attribute names, explanation) if no instance is promoted because of the promotion scores that the agents
+    set.
+    """
     placed = [
         (part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None
     ]

@@ -1,6 +1,7 @@
-"""How all resources stand, what is wrong first: `quorate explain` without a name.
+"""`quorate explain` without a resource name: the state of all resources, problems first.
 
-A running cluster says first what matters most (`core.doctor.standing`). Then each resource has a line, with its cause if it does not run.
+For a running cluster, the output begins with the most important points about the cluster as a whole
+(`core.doctor.standing`). Then each resource gets one line, with the cause if it does not run.
 """
 
 from __future__ import annotations
@@ -39,19 +40,18 @@ _ORDER: tuple[State, ...] = (
 
 
 class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
-    """A resource's line in the overview. `serves`: it does its work, perhaps not everywhere. `cause`: why not, or why not everywhere.
-    `failed_on`: other nodes where it has failed, so that it may not start there."""
+    """A resource's line in the overview."""
 
     resource: str
     state: State
-    serves: bool
+    serves: bool  # It provides its service, though perhaps not on all nodes.
     nodes: tuple[str, ...]
-    cause: str = ""
-    failed_on: tuple[str, ...] = ()
+    cause: str = ""  # Why it does not run, or does not run everywhere.
+    failed_on: tuple[str, ...] = ()  # Other nodes on which it has failed, so that it may not start there.
 
 
 def overview(root: etree._Element, now: int, reply: StatusReply | None, as_json: bool) -> str:
-    """The whole output. `reply`: None for a file."""
+    """Return the complete output. `reply` is None if the CIB comes from a file."""
     points = verdict(Cib(root), now, reply) if reply is not None else ()
     found = [] if _is_hidden(points) else list(resources(schedule(root, now, explained=True)))
     left = [in_words(sentence) for sentence in left_running.among(reply.sentences if reply is not None else ())]
@@ -71,12 +71,12 @@ def overview(root: etree._Element, now: int, reply: StatusReply | None, as_json:
 
 
 def _is_hidden(points: tuple[Point, ...]) -> bool:
-    """Whether the states of the nodes are hidden from this user. Whoever may not read the status would see everything stopped."""
+    """Return whether ACLs hide the node states from this user, to whom all resources would then appear stopped."""
     return any(point.code == "nodes-hidden" for point in points)
 
 
 def resources(done: Schedule) -> Iterator[OverviewLine]:
-    """The lines of the resources that are configured, and of what still runs of others. What is wrong comes first."""
+    """Yield a line for each configured resource, and for each removed one that still runs. Problems come first."""
     ws = done.working_set
     assert ws is not None
     failures = with_failures(ws)
@@ -102,7 +102,7 @@ def _line(done: Schedule, rsc: Resource, state: State) -> OverviewLine:
 
 
 def _cause(done: Schedule, parts: list[Resource]) -> str:
-    """The cause, in words, for the first part that does not run or is not as it should be."""
+    """Return the cause, as text, for the first primitive that does not run or has a problem."""
     views = [causes.explain(done, part) for part in parts]
     for view in views:
         if view.running_on and not view.blocked and not view.failures and not view.not_running:

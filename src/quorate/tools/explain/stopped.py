@@ -1,4 +1,7 @@
-"""Why a resource does not run, what its start waits for, and what keeps the cluster from acting on it."""
+"""Finds out why a resource does not run, what its start waits for, and what keeps the cluster from acting on it.
+
+`causes` calls these functions to fill in an `Explanation`. Each result is a `Because`, which describes one cause.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnec
 
 
 def held_stopped(rsc: Resource) -> Resource | None:
-    """The resource itself, or what it is in, whose target role keeps it stopped."""
+    """Return the resource or enclosing resource whose target-role keeps `rsc` stopped, if there is one."""
     return next(
         (here for here in holders(rsc) if here.target_role is Role.STOPPED and here.meta.get("target-role")), None
     )
@@ -36,7 +39,7 @@ def holders(rsc: Resource) -> Iterator[Resource]:
 
 
 def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Because]:
-    """Why a resource is not to run: what asked for that, or that no node is left."""
+    """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
     told = False
     held = held_stopped(rsc)
     if held is not None:
@@ -92,7 +95,9 @@ def _no_quorum(ws: WorkingSet) -> Because | None:
 
 
 def _stopped_by_failure(rsc: Resource) -> Because | None:
-    """The cause of a resource that a failure keeps stopped: by on-fail=stop, and for a while by the reconnect_interval of a remote node."""
+    """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
+    reconnect_interval.
+    """
     for reason in rsc.reasons:
         if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
             last = explanation.newest_failures(explanation.kin(rsc), None)
@@ -106,16 +111,19 @@ def _stopped_by_failure(rsc: Resource) -> Because | None:
 
 
 def _ruled_out(rsc: Resource, view: Explanation) -> Because | None:
-    """The one kind of cause that rules a resource out on all nodes that are available. None where each node has its own."""
+    """Return the one kind of cause that excludes a resource from all available nodes, or None if the causes differ by
+    node.
+    """
     open_nodes = [node for node in view.nodes if node.verdict == "forbidden"]
     failed = [[each for each in node.because if each.kind == FAILURE] for node in open_nodes]
     if failed and all(failed):
         last = [found[0] for found in failed]
-        if len({(each.subject, each.node) for each in last}) == 1 < len(last):  # once, and this counts for all nodes
+        # a single failure that counts for all nodes
+        if len({(each.subject, each.node) for each in last}) == 1 < len(last):
             return max(last, key=lambda each: len(each.detail or ""))
         newest = max(
             rsc.failures, key=lambda each: (each.task == "stop", each.last_change or 0), default=None
-        )  # as the verdict has it
+        )  # the same choice as in the doctor's verdict
         behind = next((each for each in last if newest is not None and each.node == newest.node.name), last[0])
         return Because(kind="failed", resource=rsc.id, behind=behind)
     banned = [
@@ -128,14 +136,17 @@ def _ruled_out(rsc: Resource, view: Explanation) -> Because | None:
 
 
 def is_unsupported(rsc: Resource) -> bool:
-    """The scheduler places it, and no executor can start it (`model/cib/unsupported`)."""
+    """Return whether the scheduler places the resource although no executor can start it (`model/cib/unsupported`)."""
     bundle = rsc.top_with_bundle.bundle
     resting = bundle.replicas if bundle is not None and not bundle.has_our_daemon else []
     return leads_into_resting(rsc) or any(is_within(rsc, each.child) for each in resting if each.child is not None)
 
 
 def awaited(rsc: Resource) -> Iterator[Because]:
-    """What comes before the start: nodes that are fenced, and connections to remote nodes. Where one of them fails, it does not come."""
+    """Yield what must happen before the start: the fencing of nodes, and connections to remote nodes.
+
+    If one of them fails, the resource does not start.
+    """
     queue = list(find_actions(rsc, op_key(rsc.id, "start")))
     seen: set[int] = set()
     while queue:
@@ -152,7 +163,10 @@ def awaited(rsc: Resource) -> Iterator[Because]:
 
 
 def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[Because]:
-    """Why no instance of a clone is promoted. Nothing where an instance is promoted, or what is in the way has been told with the nodes."""
+    """Yield why no instance of a clone is promoted.
+
+    Yield nothing if an instance is promoted, or if the obstacle is already reported for the individual nodes.
+    """
     info = clone.clone
     if info is None or not clone.promotable or info.promoted_now or not info.promoted_max:
         return
@@ -173,13 +187,13 @@ def _ticket(constraint: TicketConstraint) -> Because:
 
 
 def _frozen(rsc: Resource) -> Because | None:
-    """The cause of a resource that is frozen by a ticket that this site has lost, with loss-policy=freeze."""
+    """Return the cause if the resource is frozen because this site has lost a ticket with loss-policy=freeze."""
     tickets = (each for holder in holders(rsc) for each in holder.tickets)
     return next((_ticket(each) for each in tickets if each.loss_policy == "freeze" and not each.ticket.granted), None)
 
 
 def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
-    """Why a resource that has a node does not start."""
+    """Yield why a resource that is assigned to a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     told = False
     if rsc.index in ws.refused:
@@ -230,6 +244,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
 
 
 def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
+    """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
     left = who_left_with(ws, rsc)
     if rsc.blocked and left is not None:
         yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id, node=left.name, detail=what_frees(left))
@@ -254,7 +269,10 @@ def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
 
 
 def unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:
-    """Who has asked the cluster to leave it alone. None: nobody, and if it is left alone, another cause says why."""
+    """Return the setting that tells the cluster to leave the resource alone.
+
+    Return None if there is none. If the resource is unmanaged nevertheless, another cause explains it.
+    """
     if ws.maintenance_mode:
         return Because(kind=kind_of(Cause.MAINTENANCE), subject="maintenance-mode")
     if rsc.maintenance:
@@ -268,6 +286,7 @@ def unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:
 
 
 def is_within(rsc: Resource, holder: Resource) -> bool:
+    """Return whether `rsc` is `ancestor` or is nested in it."""
     here: Resource | None = rsc
     while here is not None:
         if here is holder:

@@ -1,4 +1,8 @@
-"""The explanation in sentences. Every sentence is made from one value; nothing is known here that the values do not say."""
+"""Formats the result of `quorate explain` as sentences.
+
+Each sentence is built from one cause (`Because`) or one `Trial`, a change that was tried on a copy of the CIB. This
+module adds no information of its own.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +17,7 @@ from .trials import Trial
 
 
 def lines(name: str, views: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
+    """Yield the output lines for a resource: the explanation of each primitive, then the changes that would move it."""
     for position, view in enumerate(views):
         if position:
             yield ""
@@ -58,7 +63,9 @@ def _one(view: Explanation, node: str | None) -> Iterator[str]:
 
 
 def first_line(view: Explanation) -> str:
-    """Where it is and where it will be. Of a node that is lost, nobody knows what runs there."""
+    """Return the line that says where a resource is and where it will be. For a lost node, it says only what ran there
+    before.
+    """
     now = f"{view.role} on {', '.join(view.running_on)}" if view.running_on else "Stopped"
     will = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
     will = now if any(because.kind == "waiting" for because in view.not_running) else will
@@ -70,7 +77,7 @@ def first_line(view: Explanation) -> str:
 
 
 def lost_how(view: Explanation) -> str:
-    """How the node is on which it was; "" where it still runs on one that is there."""
+    """Return "lost" or "offline" if that is the state of all nodes on which the resource ran, else ""."""
     kinds = {one.node: {each.kind for each in one.because} for one in view.nodes}
     found = [kinds.get(name, set()) for name in view.running_on]
     if not found or not all({"node-unclean", "node-offline"} & each for each in found):
@@ -88,11 +95,12 @@ def _node(one: NodeView) -> Iterator[str]:
 
 
 def sentence(cause: Because) -> str:
-    """One cause in words."""
+    """Return one cause as text."""
     return in_words(said(cause))
 
 
 def said(cause: Because) -> Sentence:
+    """Return one cause as a localized message."""
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
     points = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{score_text(cause.score)})"
     told: Said = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
@@ -158,7 +166,7 @@ def said(cause: Because) -> Sentence:
 
 
 def _of_node(kind: str, node: str, subject: str, detail: Said) -> Sentence | None:
-    """How the node stands."""
+    """Return the message for a cause that lies in a node's state, or None for other kinds."""
     match kind:
         case "node-offline":
             return say("why.node-offline", node=node)
@@ -178,7 +186,9 @@ def _of_node(kind: str, node: str, subject: str, detail: Said) -> Sentence | Non
 
 
 def _of_resource(cause: Because, subject: str, resource: str, points: str, detail: Said) -> Sentence | None:
-    """What is the matter with it, or with the one that must come first."""
+    """Return the message for a cause that lies in the resource or in one that must start first, or None for other
+    kinds.
+    """
     told = cause.detail or ""
     named: Said = resource or say("why.it")
     match cause.kind:
@@ -212,6 +222,7 @@ def change(trial: Trial) -> str:
 
 
 def said_change(trial: Trial) -> Sentence:
+    """Return a trial's change as a localized message."""
     subject, node = trial.subject, trial.node or ""
     match trial.kind:
         case "constraint-removed":

@@ -1,6 +1,7 @@
-"""What would move a resource: each likely change is made on a copy of the CIB, and the scheduler is asked again.
+"""Finds out what would move a resource, by applying each likely change to a copy of the CIB and running the scheduler
+again.
 
-Nothing is guessed: a change is told only when the decision with it is another one.
+One such run is a trial. Nothing is guessed: a change is reported only if the scheduler decides differently with it.
 """
 
 from __future__ import annotations
@@ -26,35 +27,36 @@ from .causes import explain, find
 from .explanation import Because, Explanation, constraint
 
 TRIALS_MAX = 48
-WORK_MAX = 250_000  # nodes x resources x trials: some ten seconds
-TOGETHER_MAX = 6
-MOMENTS_MAX = 3  # at which the outcome may change by itself
+WORK_MAX = 250_000  # nodes x resources x trials; about ten seconds
+TOGETHER_MAX = 6  # the most changes that are tried in combination
+MOMENTS_MAX = 3  # the most future recheck times at which the outcome is tested
 CLEANED = "cleaned-up"
-_WISHES = ("preference", "standby")  # the last; these take no cause away
-FAILED = ("fail-count", "failure", "blocked", "on-fail")  # causes that a clean-up takes away
+_WISHES = ("preference", "standby")  # tried last, because they remove no cause
+FAILED = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
 BY_COMMAND = ("cli-ban-", "cli-prefer-", "cli-standby-")  # constraints of `crm_resource --ban` and `--move`
-BY_FENCING = ("drbd-fence-by-handler",)  # DRBD's ban of a node with old data; it takes it back itself
+BY_FENCING = ("drbd-fence-by-handler",)  # DRBD's ban of a node with outdated data, which DRBD lifts itself
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A change and where the resource would be then. `kind` and `subject` name the change, `remedy` is how to make it. `resource` and
-    `score`: of a preference for the node. `cause`: of failures that come again unless it is mended first. `frees`: the cluster would act
-    on the resource again. `opens`: nodes that it could use again, though it stays where it is."""
+    """A change that was tried, and where the resource would run with it. `kind` and `subject` identify the change."""
 
     kind: str
     subject: str
     node: str | None
-    remedy: str | None
-    places: tuple[str, ...]
-    resource: str = ""
-    score: int = 0
+    remedy: str | None  # The command or advice for making the change.
+    places: tuple[str, ...]  # The nodes on which the resource would run.
+    resource: str = ""  # For a location preference: the resource that prefers `node`.
+    score: int = 0  # For a location preference: its score.
+    # For a cleanup: the cause that must be fixed first, or the failure will recur.
     cause: Because | None = None
-    frees: bool = False
-    opens: tuple[str, ...] = ()
-    parts: tuple[Trial, ...] = ()  # of "together": changes that help only all at once
+    frees: bool = False  # The cluster would act on the resource again.
+    opens: tuple[str, ...] = ()  # Nodes that the resource could use again, although it stays where it is.
+    parts: tuple[Trial, ...] = ()  # For kind "together": changes that help only in combination.
 
 
 class _Change(msgspec.Struct, frozen=True):
+    """A change to try. `apply` makes it in a copy of the CIB; the other fields are as in `Trial`."""
+
     kind: str
     subject: str
     node: str | None
@@ -66,13 +68,12 @@ class _Change(msgspec.Struct, frozen=True):
 
 
 class _Standing(msgspec.Struct, frozen=True):
-    """How a resource stands: where it is to be and with how many primitives, whether the cluster leaves some of it alone, and which nodes
-    are open to it."""
+    """What the scheduler decided for a resource."""
 
-    places: tuple[str, ...]
-    count: int
-    is_held: bool
-    nodes: frozenset[str]
+    places: tuple[str, ...]  # The nodes on which it will run.
+    count: int  # How many of its primitives will run.
+    is_held: bool  # Some of it is blocked or unmanaged.
+    nodes: frozenset[str]  # The available nodes on which it is allowed.
 
 
 def _standing(ws: WorkingSet, rsc: Resource | None) -> _Standing:
@@ -88,7 +89,7 @@ def _standing(ws: WorkingSet, rsc: Resource | None) -> _Standing:
 
 
 def _places(rsc: Resource) -> tuple[str, ...]:
-    """Where its primitives are to be, each with its role when promoted."""
+    """Return the nodes on which the resource's primitives will run, with the role added if it is promoted."""
     found = []
     for part in primitives(rsc):
         if part.assigned is not None and will_run(part):
@@ -98,7 +99,10 @@ def _places(rsc: Resource) -> tuple[str, ...]:
 
 
 def moves(done: Schedule, rsc: Resource, views: list[Explanation], now: int, node: str | None = None) -> list[Trial]:
-    """The changes that lead to another decision; with `node`, only those that bring it there, take it away or open the node to it."""
+    """Return the changes that lead to a different decision.
+
+    With `node`, return only those that move the resource to or from that node, or allow it there again.
+    """
     ws = done.working_set
     assert ws is not None
     budget = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(ws.nodes) * len(ws.all_resources))))
@@ -108,7 +112,7 @@ def moves(done: Schedule, rsc: Resource, views: list[Explanation], now: int, nod
     is_cured = False
     is_lost = any(
         at.unclean for part in primitives(rsc) for at in part.running_on
-    )  # neither time nor a wish replaces the fencing
+    )  # neither waiting nor a placement request can replace the fencing
     if not is_lost and (by_itself := _by_itself(ws, rsc, now, present)) is not None:
         found.append(by_itself)
     for change in _changes(done, rsc, views):
@@ -136,7 +140,7 @@ def moves(done: Schedule, rsc: Resource, views: list[Explanation], now: int, nod
 
 
 def _by_itself(ws: WorkingSet, rsc: Resource, now: int, present: _Standing) -> Trial | None:
-    """What time alone changes: a failure is over, a start is tried again, a rule about dates ends."""
+    """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
     at = ws.recheck_at
     for _ in range(MOMENTS_MAX):
         if at is None:
@@ -174,7 +178,10 @@ def _after(made: Sequence[_Change], ws: WorkingSet, rsc: Resource, now: int) -> 
 
 
 def _together(made: list[_Change], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
-    """The trial for a resource that does not run for several causes: the fewest of these changes that bring it back, if all of them do."""
+    """Yield one trial for a resource that is stopped for several causes.
+
+    If all changes together bring it back, the trial holds a minimal set of them that still does.
+    """
     made = made[:TOGETHER_MAX]
     where = _after(made, ws, rsc, now).places if len(made) > 1 else ()
     if not where:
@@ -192,7 +199,11 @@ def _bare(names: tuple[str, ...]) -> set[str]:
 
 
 def _changes(done: Schedule, rsc: Resource, views: list[Explanation]) -> Iterator[_Change]:
-    """Likeliest first: what stands in the way, also of what the resource needs, then preferences, then the loss of the present node."""
+    """Yield the changes to try, the likeliest first.
+
+    First remove the obstacles for the resource and for those that it needs, then add preferences, then put the current
+    node into standby.
+    """
     ws = done.working_set
     assert ws is not None
     needed = [
@@ -235,9 +246,12 @@ def _changes(done: Schedule, rsc: Resource, views: list[Explanation]) -> Iterato
 def _against(
     ws: WorkingSet, rsc: Resource, because: Because, node: str | None, needed: list[Resource]
 ) -> Iterator[_Change]:
-    """The change that takes one cause away; another resource that is stopped on purpose is started before its constraint is doubted, and
-    no constraint is where that resource has only failed (`needed`). What keeps data safe is never to be deleted: of DRBD's ban nothing is
-    told, of a ticket how a site gets it."""
+    """Yield the changes that remove one cause.
+
+    If a constraint refers to a resource that is stopped on purpose, starting that resource comes before removing the
+    constraint. If that resource has only failed (`needed`), the constraint is left alone. Deleting what protects data
+    is never suggested: nothing is offered for DRBD's ban, and for a ticket only the way to grant it.
+    """
     kind, subject, other = because.kind, because.subject, because.resource
     held = None
     if kind in ("colocation", "ordering") and other in ws.resource_by_id:
@@ -322,7 +336,9 @@ def _against(
 
 
 def _lifting(element: etree._Element, identifier: str) -> str:
-    """How a constraint is removed. A ban may have been set for a good reason."""
+    """Return the advice for removing a constraint. For a ban it includes a warning, because the ban may have a good
+    reason.
+    """
     is_ban = (element.get("score") or "").upper() == "-INFINITY" or any(
         (rule.get("score") or "").upper() == "-INFINITY" for rule in element.iterchildren("rule")
     )
@@ -333,8 +349,10 @@ def _lifting(element: etree._Element, identifier: str) -> str:
 
 
 def _cleaned(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iterator[_Change]:
-    """The change that cleans up a failure on a node, only where the node can say what runs there. What has failed is `rsc`, a part of it,
-    or what it needs."""
+    """Yield the change that cleans up a failure on a node, if the node can report what runs on it.
+
+    The failed resource is `rsc`, a part of it, or a resource that it needs.
+    """
     found = ws.node_by_name.get(node)
     if found is None or not found.online or found.unclean:
         return
@@ -372,13 +390,14 @@ def _prefer(rsc: Resource, node: str, score: int) -> _Change:
     )
 
 
-# Command lines that people are told to type. They have names of the configuration, which a stranger may have written: with
-# `validate-with="none"`, an id can be any text, and who copies the line would have a shell run a part of it.
+# The suggested command lines contain names from the configuration, which may come from an untrusted source. With
+# `validate-with="none"` an id can be any text, so a user who copies such a line could make the shell execute part of
+# the id.
 
 
 _acts = lazy_pattern(r"[$`;|&<>(){}\\\x00-\x1f\x7f]")
 
 
 def can_be_typed(*texts: str) -> bool:
-    """Whether a shell takes them for what they seem."""
+    """Return whether the texts are free of shell metacharacters and control characters."""
     return not any(map(_acts.search, texts))

@@ -1,8 +1,10 @@
-"""The history that this node has kept, as entries: each is one configuration, with who made it and what was there before.
+"""Reads the configuration history from this node's files, for `quorate history`.
 
-Files are read from the newest back, as far as somebody wants to see. Between two whole configurations the changes are carried
-out again as they stand in the log. Where one cannot be read, what follows is not known up to the next whole one; the entries
-say so.
+Each entry is one configuration, with its author and its predecessor. The files are read from the newest backwards, only
+as far as needed. They hold full snapshots and the changes between them, which are replayed as logged. After an
+unreadable change the configuration is unknown until the next snapshot, and the entries say so.
+
+The module also reads forks. A fork is a configuration that this node had but the cluster did not adopt.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ from quorate.model.words import in_words
 from ..failure import CommandFailed, Exit
 from .incidents.entries import may_be_of_an_agent
 
-CLUSTER = "quorate-core"  # as the client of a change: what the cluster sees to by itself
+CLUSTER = "quorate-core"  # the client name on changes that the cluster makes by itself
 ITSELF, SETTINGS = "the cluster by itself", "a change of the cluster's settings"
 AWAY = "changes made while this node was away"
 UNREAD = "what came of the changes that cannot be read"
@@ -50,28 +52,27 @@ FIRST = "the oldest configuration that is kept"
 
 
 class Entry(msgspec.Struct, kw_only=True):
-    """One configuration in the history. `number`: the epoch of the configuration, with ~ when a later one has the same; "" if it is not
-    known. `note`: what there is to say of one that nobody has typed here. `problem`: why there is no document. `is_by_agent`: perhaps, and
-    then `user` says nothing."""
+    """One configuration in the history."""
 
     at: int
-    number: str = ""
+    number: str = ""  # The epoch, with ~ appended if a later entry has the same; "" if it is unknown.
     position: Position | None = None
     node: str = ""
     user: str = ""
     command: str = ""
-    note: str = ""
-    fork: str = ""
-    problem: str = ""
+    note: str = ""  # A description, for an entry that was not made by a command.
+    fork: str = ""  # The name of the fork that this configuration replaced, if any.
+    problem: str = ""  # Why the configuration cannot be rebuilt.
     epoch: str = ""
-    packed: bytes = b""
-    before: bytes = b""  # packed as well; b"": not known
-    is_by_agent: bool = False
-    is_step: bool = False  # of an update of the nodes: it has a number, and changes nothing that people have configured
+    packed: bytes = b""  # The compressed CIB.
+    before: bytes = b""  # The compressed previous CIB; b"" if it is unknown.
+    is_by_agent: bool = False  # A resource agent may have made the change, in which case `user` means nothing.
+    # A step of a node upgrade: it has a number, but changes nothing that users configured.
+    is_step: bool = False
 
     @property
     def cib(self) -> Cib:
-        """CommandFailed where it cannot be known."""
+        """Return the CIB of this entry. Raises CommandFailed if it cannot be rebuilt."""
         if not self.packed:
             told = f"The configuration of this entry cannot be rebuilt: {self.problem}; choose one before it, or a later one with a number"
             raise CommandFailed(Exit.DATAERR, told)
@@ -79,7 +80,7 @@ class Entry(msgspec.Struct, kw_only=True):
 
 
 def unpacked(data: bytes) -> Cib:
-    """The CIB that `_packed` has made into bytes. It needs no checks."""
+    """Restore a CIB that `_compress_cib` produced. It needs no validation."""
     return Cib(etree.fromstring(zlib.decompress(data)))
 
 
@@ -88,7 +89,7 @@ def _packed(cib: Cib) -> bytes:
 
 
 class ConfigurationHistory:
-    """The history of the configuration, as this node's files have it. `entries`: the oldest first, as far as it has been read."""
+    """The configuration history in this node's files. `entries` holds what has been read so far, oldest first."""
 
     def __init__(self, directory: Path) -> None:
         try:
@@ -101,13 +102,13 @@ class ConfigurationHistory:
         self.entries: list[Entry] = []
 
     def read_back(self) -> bool:
-        """One file more; False: there was none left."""
+        """Read the next older file. Return False if none is left."""
         if not self._left:
             return False
         path = self._left.pop()
         try:
             older = list(_entries(history.records(path.read_bytes())))
-        except FileNotFoundError:  # just dropped, and all before it
+        except FileNotFoundError:  # it was just pruned, and so were all older files
             self._left.clear()
             return False
         except OSError as error:
@@ -131,11 +132,11 @@ class ConfigurationHistory:
 
     @property
     def changes(self) -> list[Entry]:
-        """The entries that are listed."""
+        """Return the entries that are listed to the user, which are all but the upgrade steps."""
         return [entry for entry in self.entries if not entry.is_step]
 
     def numbered(self, number: str) -> Entry | None:
-        """`45`, or `0.45` with the admin_epoch."""
+        """Return the entry with this number: `45`, or `0.45` with the admin_epoch."""
         while True:
             found = next(
                 (each for each in reversed(self.entries) if each.number in (number, number.removeprefix("0."))), None
@@ -144,7 +145,7 @@ class ConfigurationHistory:
                 return found
 
     def as_of(self, at: int) -> Entry | None:
-        """What was in force at that time."""
+        """Return the entry that was in force at this time."""
         while True:
             found = next((each for each in reversed(self.entries[1:]) if each.at <= at), None)
             if found is not None or not self.read_back():
@@ -152,7 +153,7 @@ class ConfigurationHistory:
         return found or next((each for each in self.entries[:1] if each.at <= at), None)
 
     def at_position(self, position: Position) -> Entry | None:
-        """The last one that had come no further."""
+        """Return the entry at this log position, or else the last one before it."""
         self.read_all()
         known = [each for each in self.entries if each.position is not None and each.packed]
         return next((each for each in reversed(known) if each.position == position), None) or next(
@@ -161,7 +162,7 @@ class ConfigurationHistory:
 
 
 def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
-    """The entries of one file. The first one has nothing before it yet."""
+    """Yield the entries of one file. The first one has no predecessor yet."""
     cib: Cib | None = None
     before, last_at, why, was_lost = b"", 0, "there is no whole configuration before it", False
     for record in found:
@@ -180,7 +181,7 @@ def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
         else:
             entry.packed, entry.before, entry.epoch = _packed(cib), before, _epoch(cib)
             if before and not entry.command and not entry.fork and _same(before, entry.packed):
-                continue  # stored once more, at a start as a rule
+                continue  # the same configuration was stored again, usually at a start
             entry.note = UNREAD if was_lost and entry.note == AWAY else entry.note
             before = entry.packed
         was_lost = cib is None
@@ -193,6 +194,7 @@ def _epoch(cib: Cib) -> str:
 
 
 def _taken(cib: Cib, step: HistoryStep) -> str:
+    """Apply a logged change to `cib`. Return "" on success, or else the reason why it failed."""
     try:
         return carry_out(cib, entries.decode_change(step.change))
     except msgspec.MsgspecError:
@@ -222,11 +224,12 @@ def _of_whole(whole: Whole) -> Entry:
 
 
 def _authored(data: bytes, position: Position, at: int) -> Entry:
+    """Build the entry for an encoded change, with its author and command."""
     try:
         change = entries.decode_change(data)
     except msgspec.MsgspecError:
         return Entry(at=at, position=position, note="a change of a later release")
-    own = SETTINGS if change.user else ITSELF  # as the client of both
+    own = SETTINGS if change.user else ITSELF  # both kinds of change have the cluster as their client
     return Entry(
         at=change.at or at,
         position=position,
@@ -239,7 +242,7 @@ def _authored(data: bytes, position: Position, at: int) -> Entry:
 
 
 def _same(one: bytes, other: bytes) -> bool:
-    """Whether two packed documents have the same configuration."""
+    """Return whether two compressed CIBs have the same configuration."""
     if one == other:
         return True
     first, second = unpacked(one), unpacked(other)
@@ -249,7 +252,7 @@ def _same(one: bytes, other: bytes) -> bool:
 
 
 def _join(last: Entry, following: list[Entry]) -> None:
-    """The first entry of a file follows from the last one of the file before it."""
+    """Link the first entry of a file to the last entry of the previous file, and drop it if it only repeats that one."""
     first = following[0]
     first.before = last.packed
     if last.packed and first.packed and not first.command and not first.fork and _same(last.packed, first.packed):
@@ -262,7 +265,10 @@ def _first(found: list[Entry]) -> None:
 
 
 def _number(found: list[Entry]) -> None:
-    """Number the entries by epoch, which all nodes share. After a fork an epoch may come again: the earlier one is marked."""
+    """Number the entries by epoch, which is the same on all nodes.
+
+    An epoch can recur after a fork. The earlier entry is then marked with ~.
+    """
     taken: set[str] = set()
     for entry in reversed(found):
         if not (number := entry.epoch):
@@ -273,14 +279,16 @@ def _number(found: list[Entry]) -> None:
         entry.number = number
 
 
-# What this node had in its configuration and the cluster did not choose; whoever looks at one settles its note.
+# Forks: configurations that this node had and the cluster did not adopt. A note beside a fork records the lost changes.
+# Viewing the fork acknowledges the note.
 
 
 class Kept(msgspec.Struct, frozen=True, kw_only=True):
-    """`note` None: nothing that the cluster does not have, or kept by an earlier version."""
+    """A fork that is stored on this node."""
 
     name: str
     at: int
+    # None if the fork has nothing that the cluster lacks, or an earlier version stored it.
     note: LossNote | None = None
 
     @property
@@ -293,7 +301,7 @@ def _directory_of(state: Path) -> Path:
 
 
 def forks_here(state: Path) -> list[Kept]:
-    """The oldest first."""
+    """Return the forks that are stored on this node, oldest first."""
     found = []
     try:
         for path in _directory_of(state).glob("*.xml"):
@@ -306,7 +314,9 @@ def forks_here(state: Path) -> list[Kept]:
 
 
 def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
-    """Read a fork, with what is needed to bring it back; None: there is no such fork here. Its note is settled: somebody has looked."""
+    """Read a fork with what is needed to restore it, and mark its note as seen. Return None if this node has no such
+    fork.
+    """
     if not FORK_NAME.fullmatch(wanted.name):
         return None
     path = _directory_of(state) / f"{wanted.name}.xml"
@@ -327,6 +337,7 @@ def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
 
 
 def _base(history: Path, note: LossNote | None) -> Entry | None:
+    """Return the history entry from which a fork diverged, if it is known."""
     return ConfigurationHistory(history).at_position(note.base) if note is not None and note.base is not None else None
 
 

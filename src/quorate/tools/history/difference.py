@@ -1,4 +1,4 @@
-"""What differs between two configurations, in the crm shell's language; values that look like secrets are masked."""
+"""Formats the difference between two configurations in crm shell syntax. Values that look like secrets are masked."""
 
 from __future__ import annotations
 
@@ -19,11 +19,13 @@ from ..shell.language.render import render
 from ..shell.language.render_sets import Rendering
 
 Element = etree._Element
-_OPEN = Rendering(checked=False)  # with all values, to compare them
+_OPEN = Rendering(checked=False)  # shows all values, for comparison only
 
 
 def difference(old: Cib, new: Cib) -> list[str]:
-    """Lines that begin with `- `, `+ ` or, around them, two blanks. Nothing when both say the same."""
+    """Return diff lines that begin with `- `, `+ `, or two spaces for context. The list is empty if the configurations
+    are equal.
+    """
     schemas = [cib.root.get("validate-with") for cib in (old, new)]
     lines = [] if schemas[0] == schemas[1] else [f"- schema {schemas[0]}", f"+ schema {schemas[1]}"]
     lines += [f"+ settings: {each}" for each in _of_settings(old, new)]
@@ -36,7 +38,10 @@ def difference(old: Cib, new: Cib) -> list[str]:
 
 
 def _of_settings(old: Cib, new: Cib) -> Sequence[str]:
-    """Nodes, links, votes and the rest of what the nodes have agreed on. What a running cluster gives to read has none of it."""
+    """Return the changes in the cluster-wide settings: nodes, links, votes and so on.
+
+    A CIB that is read from a running cluster does not contain these settings.
+    """
     try:
         before, after = agreed_in(old), agreed_in(new)
     except AgreedError:
@@ -44,11 +49,14 @@ def _of_settings(old: Cib, new: Cib) -> Sequence[str]:
     return () if before is None or after is None else [in_words(each) for each in differences(before, after)]
 
 
-_Sections = list[tuple[Element, list[tuple[bytes, Element]]]]  # each with its children and their texts
+# each section with its children and their serialized XML
+_Sections = list[tuple[Element, list[tuple[bytes, Element]]]]
 
 
 def _without_what_is_equal(old: Element, new: Element) -> tuple[Element, Element]:
-    """Copies with the sections' children that the other one does not have like this: as a rule few of thousands."""
+    """Return copies of both configurations without the elements that are equal in both. Usually a few of thousands
+    remain.
+    """
     before, after = _sections(old), _sections(new)
     return _pruned(before, after), _pruned(after, before)
 
@@ -81,13 +89,15 @@ def _changed(before: Object | None, after: Object | None, how: Rendering) -> Ite
     old, new = _lines(before, how), _lines(after, how)
     if old != new:
         yield from _merged(old, new)
-    elif _text(before, _OPEN) != _text(after, _OPEN):  # in a value that nobody is shown
+    elif _text(before, _OPEN) != _text(after, _OPEN):  # they differ only in a masked value
         for line in old:
             yield from (f"- {line}", f"+ {line}") if HIDDEN in line else (f"  {line}",)
 
 
 def _lines(found: Object | None, how: Rendering) -> list[str]:
-    """The lines of an object, without the marks that a line goes on: they would make the line before a new one differ."""
+    """Return the lines of an object without continuation backslashes, which would make the line before a new one differ
+    too.
+    """
     return [line.rstrip(" \\") for line in Masks().text(_text(found, how)).expandtabs(4).splitlines()]
 
 

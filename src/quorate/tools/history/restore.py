@@ -1,7 +1,8 @@
-"""A configuration of the past as a change of the present one: what it would be, what the cluster would do, and the change itself.
+"""Builds the change that restores an earlier configuration, and previews what the cluster would do with it.
 
-Who is a node stays as it is: only the attributes of nodes come back. What the cluster never lets go in passing
-(`core/replication/guard`) stays as well; the trial on a copy shows it.
+`quorate history restore` uses this. The set of nodes does not change: only the attributes of nodes are restored.
+Whatever the cluster protects from accidental removal (`core/replication/guard`) also stays, as the trial run on a copy
+shows.
 """
 
 from __future__ import annotations
@@ -28,16 +29,15 @@ Element = etree._Element
 
 
 class Restoration(msgspec.Struct, frozen=True, kw_only=True):
-    """A change that would restore a configuration. `patch` is for the present version alone: a change that comes in between voids it.
-    `result`: what the cluster will have."""
+    """A change that would restore a configuration."""
 
-    patch: bytes
-    lines: list[str]
-    result: Cib
+    patch: bytes  # Valid for the current version only: any change in between invalidates it.
+    lines: list[str]  # The difference, for the user.
+    result: Cib  # The CIB that the cluster will have.
 
 
 def as_it_was(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
-    """`present` with the configuration of `past`, or only these sections of it."""
+    """Return `present` with the configuration of `past`, or with only the given sections of it."""
     target, past = present.copy(), as_read(past)
     for name in sections or CONFIGURATION_SECTIONS:
         new = past.section(name)
@@ -58,7 +58,7 @@ def as_it_was(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
 
 
 def _take_attributes(present: Element | None, past: Element | None) -> None:
-    """A node that came since stays with what it has; one that is gone stays away."""
+    """Restore the attributes of the nodes that exist in both. Nodes that were added or removed since stay that way."""
     known = {node.get("uname"): node for node in past.iterchildren("node")} if past is not None else {}
     for node in present.iterchildren("node") if present is not None else ():
         before = known.get(node.get("uname"))
@@ -67,7 +67,11 @@ def _take_attributes(present: Element | None, past: Element | None) -> None:
 
 
 def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
-    """`present` with what was changed between `base` and `fork`. CommandFailed where `present` has changed the same."""
+    """Return `present` with the changes from `base` to `fork` applied.
+
+    A fork is a configuration that a node had but the cluster did not adopt. Raises CommandFailed if `present` has
+    conflicting changes.
+    """
     target = present.copy()
     try:
         mixed = apply_changes(as_read(base), as_read(fork), present)
@@ -82,11 +86,13 @@ def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
 def staged(
     present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
 ) -> Restoration | None:
-    """Stage the change that makes `target` of `present`. None: nothing would change. CommandFailed, with `remedy`, when the cluster would
-    refuse it."""
+    """Prepare the change from `present` to `target`, or return None if nothing would change.
+
+    Raises CommandFailed, with `remedy`, if the cluster would refuse it.
+    """
     patch = etree.fromstring(diff(present, target))
     for source in patch.iterfind("version/source"):
-        source.attrib.pop("num_updates", "")  # what happens to the status meanwhile does not matter
+        source.attrib.pop("num_updates", "")  # status updates in the meantime do not matter
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
     result = present.copy()
     change = entries.Change(request="", origin="", client="quorate", user="root", kind="patch", xml=xml, at=at)
@@ -97,6 +103,6 @@ def staged(
 
 
 def foreseen(result: Cib, now: LocalTime) -> list[str]:
-    """What the cluster would do with it, a line for each resource and node."""
+    """Return the actions that the cluster would take with this CIB, one line for each resource and node."""
     done = schedule(etree.fromstring(result.serialize()), now)
     return simulate_summary.lines(done.working_set) if done.working_set is not None else []

@@ -1,4 +1,8 @@
-"""How the history is shown: lines for people, values for programs."""
+"""Formats the output of `quorate history`, as lines for users and as values for JSON.
+
+It covers history entries, forks (configurations that a node had but the cluster did not adopt), drills (failover
+rehearsals) and node updates.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from quorate.model.words import in_words, readable
 from .book import ITSELF, ConfigurationHistory, Entry, Kept, unpacked
 from .difference import difference
 
-BRIEF_LINES = 6  # of a difference, in the list
+BRIEF_LINES = 6  # the most diff lines that the list shows for one entry
 
 
 def stamp(at: int) -> str:
@@ -35,10 +39,11 @@ def head(entry: Entry) -> str:
 
 
 def brief(entry: Entry) -> list[str]:
-    """The entry with what it changed, as far as that is short. Nothing for what the cluster did to its own books."""
+    """Return an entry's heading and the first lines of its diff. Return nothing for the cluster's internal bookkeeping."""
     if entry.command == ITSELF and entry.before and not changes_of(entry):
         return []
-    changed = [line for line in changes_of(entry) if not line.startswith("   ")]  # and of which object
+    # keeps the changed lines and the line that names their object
+    changed = [line for line in changes_of(entry) if not line.startswith("   ")]
     shown = changed if len(changed) <= BRIEF_LINES else changed[: BRIEF_LINES - 1]
     lines = [head(entry), *(f"         {line}" for line in shown)]
     if len(changed) > len(shown):
@@ -47,7 +52,7 @@ def brief(entry: Entry) -> list[str]:
 
 
 def of_drill(drill: Drill) -> str:
-    """One line."""
+    """Return one line that describes a drill."""
     kind = "power cut" if drill.is_hard else "planned move"
     steps = [f"{step.origin} to {step.target} {measured(step)}" for step in drill.steps]
     went = ", ".join(steps) or "nothing moved"
@@ -55,7 +60,7 @@ def of_drill(drill: Drill) -> str:
 
 
 def of_update(run: UpdateRun) -> list[str]:
-    """One line, and one for each time that it has stopped."""
+    """Return one line that describes an update run, and one more for each time it stopped."""
     done = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
     suspect = "".join(f"; {turn.node} was not completed" for turn in run.turns if turn.is_suspect)
     causes = [in_words(readable(cause, cause if isinstance(cause, str) else cause.code)) for cause in run.stops]
@@ -64,7 +69,7 @@ def of_update(run: UpdateRun) -> list[str]:
 
 
 def measured(step: DrillStep) -> str:
-    """The outage, or how long it took where no client could measure."""
+    """Describe the outage of a drill step, or the step's duration if no client could measure the outage."""
     if step.measured_ms >= 0:
         return f"{step.measured_ms / 1000:.1f} s without an answer"
     return f"in {step.took_ms / 1000:.1f} s"
@@ -77,7 +82,9 @@ def of_fork(fork: Kept) -> str:
 
 
 def timeline(entries: Sequence[Entry], forks: Sequence[Kept]) -> list[str]:
-    """Both in order of time; forks that are older than the entries shown are left out unless nobody has looked at them."""
+    """Return the lines for entries and forks in time order. Forks that are older than the first entry appear only if
+    they are unseen.
+    """
     since = entries[0].at if entries else 0
     left = [fork for fork in forks if fork.is_unseen or fork.at >= since]
     lines: list[str] = []
@@ -89,7 +96,7 @@ def timeline(entries: Sequence[Entry], forks: Sequence[Kept]) -> list[str]:
 
 
 def between(book: ConfigurationHistory, since: int, until: int) -> list[str]:
-    """The entries of that time, as the list shows them."""
+    """Return the lines for the entries from `since` to `until`, as the list shows them."""
     while (not book.entries or book.entries[0].at >= since) and book.read_back():
         pass
     return [line for entry in book.entries if since <= entry.at <= until for line in brief(entry)]

@@ -1,4 +1,5 @@
-"""How an installed quorate becomes part of the machine: `quorate setup`, and what the Debian package does with the same tables.
+"""Integrates an installed quorate into the machine. `quorate setup` does this, and the Debian package uses the same
+tables.
 
 This module finds the directory below which the installation has its commands, pages and agents.
 `places` says what belongs where, and `cli/setup` puts it there and takes it away.

@@ -1,7 +1,9 @@
-"""The group and the users that quorate's processes and pages name: made where they are missing, and never changed or deleted.
+"""The system group and users that quorate's processes and documentation refer to. Missing ones are created; none is
+changed or deleted.
 
-haclient and hacluster are those of Pacemaker, with the values of its Debian package, so that both packages can be installed in either
-order. The others are of processes that face a network: they own nothing and may ask for nothing (docs/SECURITY.md).
+haclient and hacluster are Pacemaker's accounts, with the same values as in its Debian package, so that both packages
+can be installed in either order. The other users are for processes that face a network: they own no files and may make
+no requests (docs/SECURITY.md).
 """
 
 from __future__ import annotations
@@ -21,11 +23,11 @@ GROUP, ADMINISTRATOR = "haclient", "hacluster"
 
 
 class Account(msgspec.Struct, frozen=True):
-    """A user or a group that quorate needs. `file`: where it stands. `command`: makes it."""
+    """A user or a group that quorate needs."""
 
     name: str
-    file: Path
-    command: tuple[str, ...]
+    file: Path  # /etc/passwd or /etc/group
+    command: tuple[str, ...]  # the command that creates it
 
 
 def _user(name: str, home: str, *more: str) -> Account:
@@ -43,7 +45,7 @@ ACCOUNTS = (
 
 
 def missing(root: Path = Path("/")) -> list[Account]:
-    """The accounts that the system lacks. An image without accounts of its own lacks none."""
+    """Return the accounts that the system lacks. An image without its own account files lacks none."""
     return [each for each in ACCOUNTS if inside(root, each.file).exists() and not _is_known(each, root)]
 
 
@@ -53,12 +55,13 @@ def _is_known(account: Account, root: Path) -> bool:
             line.startswith(f"{account.name}:")
             for line in inside(root, account.file).read_text(errors="replace").splitlines()
         )
-    kind = "group" if account.file.name == "group" else "passwd"  # also in a directory service
+    # getent also finds accounts in a directory service
+    kind = "group" if account.file.name == "group" else "passwd"
     return subprocess.run(["getent", kind, account.name], stdout=subprocess.DEVNULL, check=False).returncode == 0
 
 
 def make(account: Account, root: Path = Path("/")) -> str:
-    """Why it could not be made; "" when it was."""
+    """Create an account. Return "" on success, or else the reason for the failure."""
     program, *words = account.command
     try:
         prefix = ("--prefix", str(root)) if root != Path("/") else ()

@@ -1,7 +1,9 @@
-"""What of an installation belongs where on the machine: links for commands, pages, completions and agents, and systemd's units.
+"""Defines where the parts of an installation go on the machine.
 
-`root` is the machine, or the image of one in a folder; `prefix` is the installation on it (a virtual environment, /usr/local, the
-package's /usr/lib/quorate).
+These are the links for commands, manual pages, completions and agents, and the systemd units.
+
+`root` is the machine's root directory, or a directory with a machine image. `installed` is the prefix of the
+installation on that machine (a virtual environment, /usr/local, or the package's /usr/lib/quorate).
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ import msgspec
 from ..invocation import COMMANDS, DAEMONS
 
 OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
-SBIN = Path("/usr/sbin")  # where agents call commands by their whole path, and look for fence agents
+SBIN = Path("/usr/sbin")  # agents call commands here by absolute path, and fence agents are searched here
 AGENTS = Path("/usr/lib/ocf/resource.d")
 OWN_PROVIDER = "quorate"
 DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE = (
@@ -27,11 +29,11 @@ DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE = (
 UNITS = Path("/etc/systemd/system")
 RESTARTS = Path(
     "/etc/needrestart/restart.d"
-)  # what needrestart calls in place of `systemctl restart`, by the name of the unit
+)  # scripts that needrestart runs instead of `systemctl restart`, named after the unit
 UNITS_OF_PACKAGES = (
     Path("/lib/systemd/system"),
     Path("/usr/lib/systemd/system"),
-)  # one of the same name in UNITS would hide these
+)  # a unit of the same name in UNITS would override these
 ALIAS = "pacemaker.service"
 SHARED = (
     "share/man/man8",
@@ -47,32 +49,39 @@ _PROGRAM = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
 
 
 class Symlink(msgspec.Struct, frozen=True):
-    """A symbolic link that the installation makes. `command`: which one it belongs to. Other packages have files of the same names for
-    Pacemaker's and Corosync's, and for agents of their providers."""
+    """A symbolic link that the installation creates."""
 
-    place: Path
+    place: Path  # The path of the link.
     target: Path
-    command: str = ""
+    command: str = ""  # The command that it belongs to.
 
     @property
     def is_contested(self) -> bool:
+        """Return whether another package may own this path.
+
+        That is so for the commands of Pacemaker and Corosync, and for the agents of their providers.
+        """
         is_foreign = self.place.is_relative_to(AGENTS) and self.place.parent.name != OWN_PROVIDER
         return is_foreign or self.command in COMMANDS or self.command in DAEMONS or self.command == ALIAS
 
 
 class Unit(msgspec.Struct, frozen=True):
+    """A systemd unit file: its path and its content."""
+
     place: Path
     text: str
 
 
 def inside(root: Path, path: Path) -> Path:
-    """The file of an image that the machine will know as `path`."""
+    """Return where `path` is in the image at `root`."""
     return root / path.relative_to("/")
 
 
 def links(installed: Path, root: Path = Path("/")) -> list[Symlink]:
-    """The links that an installation needs, without those to files that lie in their place by themselves, as pip puts them for the system's
-    own Python."""
+    """Return the links that an installation needs.
+
+    Files that are already at their final path, as after a pip installation for the system's Python, need none.
+    """
     found = (
         link for part in (_commands, _daemons, _shared, _agents, _restarts, _alias) for link in part(installed, root)
     )
@@ -86,7 +95,9 @@ def _commands(installed: Path, root: Path) -> Iterator[Symlink]:
 
 
 def _daemons(installed: Path, root: Path) -> Iterator[Symlink]:
-    """The links that stand for Pacemaker's daemons. The file of the short commands goes by the name under which it is called."""
+    """Yield the links that stand in for Pacemaker's daemons. They point to the command launcher, which dispatches on
+    the name it is called by.
+    """
     program = installed / "bin" / "crm_attribute"
     if inside(root, program).exists():
         directory = DAEMONS_OF_DEBIAN if _is_debian(root) else DAEMONS_ELSEWHERE
@@ -128,7 +139,10 @@ def _restarts(installed: Path, root: Path) -> Iterator[Symlink]:
 
 
 def _alias(installed: Path, root: Path) -> Iterator[Symlink]:
-    """crmsh and articles ask systemd for pacemaker.service: whether it runs, and to start and stop it."""
+    """Yield the link that makes pacemaker.service an alias of quorate.service.
+
+    crmsh and published guides use that name to query, start and stop the cluster.
+    """
     packaged = UNITS_OF_PACKAGES[-1]
     own = UNITS if (inside(root, installed) / "lib/systemd/system/quorate.service").exists() else packaged
     yield Symlink(packaged / ALIAS, own / "quorate.service", ALIAS)
@@ -145,7 +159,7 @@ SERIAL_LINES = "SupplementaryGroups=dialout\n"
 
 
 def units(installed: Path, root: Path = Path("/")) -> list[Unit]:
-    """Each calls the programs of this installation by their whole path."""
+    """Return the systemd units, rewritten to call the programs of this installation by absolute path."""
     source = inside(root, installed / "lib/systemd/system")
     lines = _group_of_serial_lines(root)
     return [
@@ -158,7 +172,11 @@ def units(installed: Path, root: Path = Path("/")) -> list[Unit]:
 
 
 def _group_of_serial_lines(root: Path) -> str:
-    """systemd starts no service whose group does not exist, and `dialout` is Debian's and Fedora's name."""
+    """Return the unit line that adds the group of serial devices, or "" if there is no such group.
+
+    systemd does not start a service whose group is missing, and `dialout` is the name only on systems like Debian and
+    Fedora.
+    """
     try:
         known = {
             line.partition(":")[0] for line in inside(root, Path("/etc/group")).read_text(errors="replace").splitlines()
@@ -169,7 +187,7 @@ def _group_of_serial_lines(root: Path) -> str:
     return f"SupplementaryGroups={found}\n" if found else ""
 
 
-# How a node is started on this machine: by systemd where that runs and knows the unit, else by hand.
+# How a node is started on this machine: by systemd if it runs and knows the unit, else by hand.
 
 
 UNIT = "quorate.service"

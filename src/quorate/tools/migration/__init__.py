@@ -1,1 +1,1 @@
-"""`quorate import`: a cluster of Corosync and Pacemaker is taken over while its services run."""
+"""`quorate import`: migrates a Corosync and Pacemaker cluster to quorate while its services keep running."""

@@ -1,6 +1,7 @@
-"""The cluster that is taken over: its files, its own commands, and whether it runs here.
+"""Access to the old Corosync and Pacemaker cluster for `quorate import`: its files, its commands, and whether it runs
+here.
 
-Pacemaker's commands have the names of ours: only its own programs are called, by their place.
+quorate's commands have the same names as Pacemaker's, so Pacemaker's own programs are always called by their full path.
 """
 
 from __future__ import annotations
@@ -29,16 +30,17 @@ COMMAND_SECONDS = 60
 
 
 class Source(msgspec.Struct, frozen=True, kw_only=True):
-    """Pacemaker's CIB, and where it comes from. `is_running`: `cib` is that of the running Pacemaker, with its status."""
+    """Pacemaker's CIB and its origin."""
 
     cib: Cib
-    name: str
-    is_running: bool = False
+    name: str  # A description of the origin, for the user.
+    is_running: bool = False  # `cib` comes from the running Pacemaker and includes its status.
 
 
 def read_conf(path: Path) -> Section:
-    """Read a corosync.conf as people save it: with a byte order mark, with any ends of lines, comments in any encoding. Raises
-    CommandFailed."""
+    """Read a corosync.conf. A byte order mark, any line endings and comments in any encoding are accepted. Raises
+    CommandFailed.
+    """
     try:
         with open(path, "rb") as file:
             data = file.read(CONF_BYTES_MAX + 1)
@@ -60,7 +62,9 @@ def read_conf(path: Path) -> Section:
 
 
 def find_cib(call: Invocation, given: str | None) -> Source:
-    """The file that was named, else the running Pacemaker's, else what it has saved. Raises CommandFailed."""
+    """Return the CIB from the file `path`, else from the running Pacemaker, else the one that Pacemaker saved. Raises
+    CommandFailed.
+    """
     if given is None:
         running = running_cib()
         if running is not None:
@@ -84,14 +88,14 @@ def _parsed(data: bytes, source: str) -> Cib:
 
 
 def running_cib() -> Cib | None:
-    """The CIB of the running Pacemaker. None: Pacemaker does not run here, or is not installed."""
+    """Return the CIB of the running Pacemaker, or None if Pacemaker is not running here or not installed."""
     if real_command("cibadmin") is None or not is_running("pacemakerd"):
         return None
     return _parsed(ask("cibadmin", "--query").encode(), "the running Pacemaker's answer")
 
 
 def ask(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
-    """Pacemaker's own command of that name. Raises CommandFailed with what it said."""
+    """Run Pacemaker's own command of this name, and return its output. Raises CommandFailed with its error message."""
     real = real_command(name)
     if real is None:
         raise CommandFailed(
@@ -121,19 +125,19 @@ def run(command: Sequence[str], seconds: int) -> str:
 
 
 def is_running(program: str) -> bool:
-    """Whether a process of that name is there, by the names that the kernel has."""
+    """Return whether a process with this name (as in /proc/PID/comm) is running."""
     for entry in os.scandir("/proc"):
         if entry.name.isdecimal():
             try:
                 if Path(entry.path, "comm").read_text(errors="replace").strip() == program[:15]:
                     return True
             except OSError:
-                continue  # it has ended meanwhile
+                continue  # it has exited in the meantime
     return False
 
 
 def resolve(host: str) -> str:
-    """The first address of a name; "" where nobody knows it."""
+    """Return the first address of a host name, or "" if the name does not resolve."""
     try:
         return str(socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)[0][4][0])
     except (OSError, UnicodeError):

@@ -1,7 +1,8 @@
-"""The steps of a take-over, each a command with its way back: `hold`, `switch`, `manage`.
+"""The steps of `quorate import`, each of which can be undone: writing a node's files, `hold`, `switch` and `manage`.
 
-Services are never stopped: Pacemaker leaves them alone (`hold`), each node changes its cluster software (`switch`), quorate finds them
-where they are and takes care of them (`manage`). A step that would cost a service is refused.
+Services are never stopped. Pacemaker is put into maintenance mode (`hold`), each node swaps its cluster software
+(`switch`), and quorate finds the services where they run and takes charge of them (`manage`). A step that would stop a
+service is refused.
 """
 
 from __future__ import annotations
@@ -39,17 +40,17 @@ from ..node_files import is_running, read_settings, write_whole
 from ..setup.check import PORT_IN_USE, examine_machine
 from . import peer
 
-# The files of a node that is taken over: quorate.toml, the key, and the configuration with which its manager starts.
-# All nodes get the same key without anybody carrying it: it is made of Corosync's own, which they share. What was there before stays
-# beside as NAME.old, and comes back with `undo`.
+# The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
+# derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as
+# NAME.old, and `undo` restores them.
 
 
-FIRST = Position(0, 1)  # before anything that a cluster has written, and after nothing at all
-_FORMER = "imported.xml"  # in the state directory: the CIB as it was read
+FIRST = Position(0, 1)  # a log position after the empty state, and before anything that a cluster has written
+_FORMER = "imported.xml"  # Pacemaker's CIB as it was read, in the state directory
 
 
 def key_text(root: Section, cluster: str) -> str | None:
-    """The text of a key file that is derived from Corosync's key. None: Corosync has no key, so nobody shares one."""
+    """Return the text of a key file that is derived from Corosync's key, or None if Corosync has no key."""
     totem = root.merged("totem").values
     shared = totem.get("key", "").encode()
     path = Path(totem.get("keyfile") or corosync_conf.KEY_FILE_DEFAULT)
@@ -69,7 +70,7 @@ def key_text(root: Section, cluster: str) -> str | None:
 
 
 def former_cib(settings: Settings) -> Cib | None:
-    """Pacemaker's CIB as it was when it was read last; None: this node was not imported."""
+    """Return Pacemaker's CIB as it was last read, or None if this node was not imported."""
     try:
         return Cib.parse((Path(settings.state_dir) / _FORMER).read_bytes())
     except FileNotFoundError:
@@ -77,7 +78,7 @@ def former_cib(settings: Settings) -> Cib | None:
 
 
 def objections(settings: Settings, target: Path, text: str, key: str | None) -> Iterator[str]:
-    """What is there already and says something else."""
+    """Yield a description of each existing file or state that the import would replace with something different."""
     for path, wanted in ((target, text), (Path(settings.key_file), key)):
         if wanted is not None and path.exists() and path.read_text(errors="replace") != wanted:
             yield f"{path} exists and says something else"
@@ -86,7 +87,7 @@ def objections(settings: Settings, target: Path, text: str, key: str | None) -> 
 
 
 def check_place(settings: Settings, target: Path) -> None:
-    """Check that the files can be written, before the first file is written. Raises CommandFailed."""
+    """Check that the files can be written, before the first one is. Raises CommandFailed."""
     if is_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it before you import")
     for path in (target, Path(settings.key_file), Path(settings.state_dir) / "cib" / "cib-1.xml"):
@@ -96,7 +97,7 @@ def check_place(settings: Settings, target: Path) -> None:
 
 
 def write_settings(settings: Settings, target: Path, text: str, key: str | None) -> None:
-    """The key first, so that a configuration never stands without it."""
+    """Write the key and then quorate.toml, so that a configuration never exists without its key."""
     wanted = ((Path(settings.key_file), key, 0o600), (target, text, 0o644))
     for path, content, mode in wanted:
         if content is None or (path.exists() and path.read_text(errors="replace") == content):
@@ -107,7 +108,7 @@ def write_settings(settings: Settings, target: Path, text: str, key: str | None)
 
 
 def write_state(settings: Settings, former: Cib, first: Cib) -> None:
-    """What another cluster had there stays beside."""
+    """Write the initial state directory. The state of another cluster is kept under a different name."""
     state = Path(settings.state_dir)
     _set_aside(state)
     directories.own(state, 0o750)
@@ -117,7 +118,9 @@ def write_state(settings: Settings, former: Cib, first: Cib) -> None:
 
 
 def undo(settings: Settings, target: Path) -> list[str]:
-    """What was done. What the import has written stays beside, as NAME.undone. Raises CommandFailed."""
+    """Undo the writing of this node's files, and return what was done. The files are kept as NAME.undone. Raises
+    CommandFailed.
+    """
     state = Path(settings.state_dir)
     if is_running(settings):
         raise CommandFailed(
@@ -143,8 +146,10 @@ def _old(path: Path) -> Path:
 
 
 def _set_aside(state: Path) -> None:
-    """What belongs to one cluster: its configuration with all changes, and the copy of its settings. A first one that nobody has started
-    with is nothing."""
+    """Rename the state that belongs to one cluster: its configuration with all changes, and the copy of its settings.
+
+    An imported configuration that was never started is deleted instead.
+    """
     for name in ("cib", "settings", "history"):
         place = state / name
         if not place.exists():
@@ -157,7 +162,7 @@ def _set_aside(state: Path) -> None:
 
 
 def _is_untouched(directory: Path) -> bool:
-    """Whether a directory has no stored state but, perhaps, what an import has written."""
+    """Return whether a directory holds no stored state, except perhaps what an import wrote."""
     names = [path.name for path in directory.iterdir()] if directory.exists() else []
     kept = [
         name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"
@@ -183,7 +188,7 @@ def own_settings(config: Path) -> Settings:
 
 
 def hold(undo: bool) -> list[str]:
-    """Make Pacemaker leave the services alone, or undo that. It is run once, on any node."""
+    """Put Pacemaker into maintenance mode, or undo that. Run this once, on any node."""
     cib = peer.running_cib()
     if cib is None:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
@@ -201,7 +206,7 @@ def hold(undo: bool) -> list[str]:
 
 
 def switch(config: Path, undo: bool) -> list[str]:
-    """Stop the former stack and start quorate, or undo that. It is run on each node."""
+    """Stop the old cluster stack and start quorate, or undo that. Run this on each node."""
     settings = own_settings(config)
     former = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
     if undo:
@@ -230,8 +235,11 @@ def switch(config: Path, undo: bool) -> list[str]:
 
 
 def _check_no_dlm() -> None:
-    """Check that the DLM does not run here. Without Corosync the DLM ends, and without Pacemaker's fencer its locks wait for ever after the
-    loss of a node. Raises CommandFailed."""
+    """Check that the DLM is not running here.
+
+    The DLM exits without Corosync, and without Pacemaker's fencer its locks block forever after the loss of a node.
+    Raises CommandFailed.
+    """
     if peer.is_running("dlm_controld"):
         raise CommandFailed(
             Exit.UNSAFE,
@@ -241,9 +249,9 @@ def _check_no_dlm() -> None:
 
 
 def _check_readiness(settings: Settings) -> None:
-    """Check that quorate can be started, before anything is ended here. Raises CommandFailed."""
+    """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
     for found in examine_machine(settings):
-        if found.fatal and found.reason != PORT_IN_USE:  # Corosync still has it
+        if found.fatal and found.reason != PORT_IN_USE:  # Corosync still holds the port
             told = in_words(say("flaws.at", place=found.place, problem=found.whole))
             raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {told}")
     if has_systemd():
@@ -267,7 +275,7 @@ def _members(settings: Settings, cib: Cib) -> tuple[Member, ...]:
 
 
 def _check_held(settings: Settings) -> None:
-    """Check that quorate leaves the services alone, or does not run. Raises CommandFailed."""
+    """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
     if not is_running(settings):
         return
     with closing(open_backend(_own_call(settings))) as backend:
@@ -279,7 +287,9 @@ def _check_held(settings: Settings) -> None:
 
 
 def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
-    """Units, in their order; also for the next boot. Where systemd does not run it is said what to do."""
+    """Stop and disable the units `to_stop`, then start and enable `to_start`, in order. Without systemd, return
+    instructions instead.
+    """
     if not has_systemd():
         ends, starts = ", then ".join(ended), ", then ".join(started)
         return [
@@ -297,7 +307,7 @@ def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
 
 
 def manage(config: Path, undo: bool, forced: bool) -> list[str]:
-    """Let quorate manage the services, or undo that. It is run once, on any node, when all have switched."""
+    """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
     settings = own_settings(config)
     call = _own_call(settings)
     with closing(open_backend(call)) as backend:
@@ -319,6 +329,9 @@ def manage(config: Path, undo: bool, forced: bool) -> list[str]:
 
 
 def _not_found(settings: Settings, present: dict[str, set[str]], away: Sequence[str]) -> list[str]:
+    """Describe each resource that ran under Pacemaker but is not found on the same nodes now. Nodes in `unswitched` are
+    ignored.
+    """
     former = former_cib(settings)
     if former is None:
         return []
@@ -336,7 +349,10 @@ def _own_call(settings: Settings) -> Invocation:
 
 
 def _end_pause(call: Invocation, former: Cib | None) -> None:
-    """Start-up fencing first: who is not here by then is fenced before anything of it is started elsewhere."""
+    """Restore startup-fencing, then end maintenance mode.
+
+    In this order, a node that has not joined is fenced before its resources are started elsewhere.
+    """
     wanted = "true" if former is None else next(iter(option_texts(former, "startup-fencing")), "true")
     _set_option(call, "startup-fencing", wanted)
     _set_option(call, "maintenance-mode", "false")

@@ -1,1 +1,1 @@
-"""The status of a cluster: one model (`status`), and what it is shown as: text, XML, JSON, HTML."""
+"""The cluster status as `crm_mon` shows it: one model (`status`), and its output as text, XML, JSON and HTML."""

@@ -1,6 +1,8 @@
-"""The first lines of a status: what is down, and what the next lost node would take down. See `quorate.core.doctor.standing`.
+"""Builds the warning lines at the top of the cluster status: what is down, and what the loss of one more node would
+take down.
 
-What the manager's own warnings say with more words is left to them.
+The lines come from the points (summary findings) of `quorate.core.doctor.standing`. A point is left out if one of the
+manager's own warnings covers it in more detail.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from quorate.model.words import in_words
 if TYPE_CHECKING:
     from quorate.core.doctor import Point
 
+# The codes of the points that the manager's own warnings already cover.
 _TOLD = (
     "arbiter",
     "at-work",
@@ -36,15 +39,19 @@ _TOLD = (
 
 
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, is_down: bool = False) -> tuple[str, ...]:
-    """The most important first. `is_down`: only what is down."""
-    from quorate.core.doctor import verdict  # a large part of the core: only a live status needs it
+    """Return the headlines, the most important first. With `is_down`, return only those about what is down."""
+    # imported late: it loads much of the core, and only a live status needs it
+    from quorate.core.doctor import verdict
 
     return of_points(verdict(Cib(cib), now, reply), now, is_down=is_down)
 
 
 def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterable[str] = ()) -> tuple[str, ...]:
-    """All that stands at the top of a status: what is down, what the manager waits for, what the next loss would take down, and its other
-    warnings. `more`: after them."""
+    """Return all lines at the top of a status.
+
+    They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
+    warnings follow, and then `more`.
+    """
     from quorate.core.doctor import Rank, verdict
 
     points = verdict(Cib(cib), now, reply)
@@ -54,8 +61,10 @@ def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterabl
     )
     rest = of_points([point for point in points if point.rank is Rank.REST], now)
     waiting = tuple(each.text for each in reply.waiting)
-    still = tuple(each.text for each in reply.waiting if each.stops_all)  # nothing else can be helped before
-    thin = {in_words(said) for said in reply.sentences if said.code == "manager.thin-quorum"}  # a headline says it
+    # these come first, because they block everything else
+    still = tuple(each.text for each in reply.waiting if each.stops_all)
+    # a headline already says this
+    thin = {in_words(said) for said in reply.sentences if said.code == "manager.thin-quorum"}
     others = tuple(
         text for text in reply.banners if text not in waiting and not (text in thin and len(found) > len(down))
     )
@@ -64,13 +73,16 @@ def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterabl
 
 
 def of_points(points: Iterable[Point], now: int, *, is_down: bool = False) -> tuple[str, ...]:
+    """Return a line for each warning or error among `points` that the manager does not report itself."""
     from quorate.core.doctor import Rank, as_line
 
     points = tuple(points)
     found, ranks = [], (Rank.DOWN,) if is_down else tuple(Rank)
-    is_cut = any(point.code == "no-quorum" for point in points)  # then the manager says nothing of what lost nodes held
+    # without quorum, the manager does not report what ran on lost nodes
+    is_cut = any(point.code == "no-quorum" for point in points)
     for point in points:
-        is_more = point.code == "arbiter" and bool(point.said.fields["risk"])  # the manager says only that it is silent
+        # the manager says only that the arbiter (quorum tie-breaker) is silent
+        is_more = point.code == "arbiter" and bool(point.said.fields["risk"])
         is_told = point.code in _TOLD and not (is_cut and point.code == "down-unseen") and not is_more
         if point.rank in ranks and point.level in ("warning", "error") and not is_told:
             found.append(in_words(as_line(point, now)))

@@ -1,4 +1,4 @@
-"""The status as one HTML page: the text's sections as nested lists."""
+"""Renders the cluster status as one HTML page, with the sections of the text output as nested lists."""
 
 from __future__ import annotations
 
@@ -48,5 +48,6 @@ def render(
 
 
 def _nest(lines: list[str], depth: int, wanted: int) -> int:
+    """Append the list tags that lead from `depth` to `new_depth`, and return `new_depth`."""
     lines += ["<ul>"] * (wanted - depth) + ["</ul>"] * (depth - wanted)
     return wanted

@@ -1,4 +1,6 @@
-"""The status as JSON: the XML form, element by element, as objects with lists of children by tag."""
+"""Renders the cluster status as JSON. Each element of the XML output becomes an object, with a list of children for
+each tag.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,9 @@ def render(status: ClusterStatus) -> str:
 
 
 def as_object(element: etree._Element) -> dict[str, Any]:
-    """Attributes as members (true and false as such), children as lists under their tag."""
+    """Convert an element to a dict: attributes become members ("true" and "false" as booleans), and children become
+    lists by tag.
+    """
     value: dict[str, Any] = {str(n): _TRUTH.get(str(t), str(t)) for n, t in element.attrib.items()}
     for child in element.iterchildren(etree.Element):
         value.setdefault(str(child.tag), []).append(as_object(child))

@@ -1,4 +1,7 @@
-"""What a status shows: sections and details, chosen by crm_mon's options and keys. Source: crm_mon's manual, "Output Control"."""
+"""The sections and details that the cluster status shows, as selected by crm_mon's options and interactive keys.
+
+Source: crm_mon's manual, "Output Control".
+"""
 
 from __future__ import annotations
 
@@ -48,8 +51,7 @@ XML_DEFAULT = frozenset(SECTIONS)
 
 
 class ShownParts(msgspec.Struct, kw_only=True):
-    """What `crm_mon` shows. `only_node`, `only_resource`: a name or tag. `fence_level`: 0 none, 1 failed and pending, 2 also successes, 3
-    all."""
+    """The sections and details that `crm_mon` shows."""
 
     sections: set[str] = msgspec.field(default_factory=lambda: set(TEXT_DEFAULT))
     by_node: bool = False
@@ -57,11 +59,11 @@ class ShownParts(msgspec.Struct, kw_only=True):
     detail: bool = False
     brief: bool = False
     timing: bool = False
-    fence_level: int = 1
+    fence_level: int = 1  # 0: none, 1: failed and pending, 2: also successful, 3: all
     ban_prefix: str = ""
-    description: bool = False  # what the configuration says of a resource, everywhere and not only by node
-    only_node: str | None = None
-    only_resource: str | None = None
+    description: bool = False  # show the descriptions of resources everywhere, not only in the list by node
+    only_node: str | None = None  # a name or a tag
+    only_resource: str | None = None  # a name or a tag
 
     def has(self, section: str) -> bool:
         return section in self.sections
@@ -98,8 +100,8 @@ def choose(sections: set[str], text: str, *, include: bool, default: frozenset[s
             sections -= group
 
 
-# The keys of `crm_mon` while it refreshes its screen: each switches a part of the display. Source: Pacemaker's crm_mon 3.
-# Only `q` is quorate's own: it ends the command.
+# The interactive keys of `crm_mon`, each of which toggles a part of the display. Source: Pacemaker's crm_mon 3. Only
+# `q`, which quits, is specific to quorate.
 
 
 HELP, END = "?", "q"
@@ -107,7 +109,7 @@ _FENCE_LEVELS = 4
 
 
 class Key(msgspec.Struct, frozen=True):
-    """A key that switches a part of the display. `letter` is also the short option for the same part."""
+    """A key that toggles a part of the display. `letter` is also the short option for the same part."""
 
     letter: str
     is_on: Callable[[ShownParts], bool]
@@ -140,7 +142,7 @@ def _timing(shown: ShownParts) -> None:
 
 
 def _headers(shown: ShownParts) -> None:
-    """All or none."""
+    """Hide all summary sections if any is shown, else show them all."""
     if shown.sections & SUMMARY:
         shown.sections -= SUMMARY
     else:
@@ -148,7 +150,7 @@ def _headers(shown: ShownParts) -> None:
 
 
 def _fencing(shown: ShownParts) -> None:
-    """One level more; after the last one none."""
+    """Show the next level of fencing history; after the last level, show none."""
     shown.fence_level = (shown.fence_level + 1) % _FENCE_LEVELS
     shown.sections |= FENCING
 
@@ -171,7 +173,7 @@ _BY_LETTER = {key.letter: key for key in KEYS}
 
 
 def press(shown: ShownParts, letter: str) -> bool:
-    """Switch what a key switches. False for a key that switches nothing."""
+    """Toggle the part of the display that a key controls. Return False for a key without a function."""
     key = _BY_LETTER.get(letter)
     if key is not None:
         key.press(shown)
@@ -179,7 +181,7 @@ def press(shown: ShownParts, letter: str) -> bool:
 
 
 def help_page(shown: ShownParts, texts: dict[str, str]) -> str:
-    """The page that lists the keys. `texts`: what each short option is for."""
+    """Return the page that lists the keys. `texts` holds the description of each short option."""
     lines = ["Display option change mode", ""]
     for key in KEYS:
         mark = str(shown.fence_level) if key.letter == "m" else "*" if key.is_on(shown) else " "

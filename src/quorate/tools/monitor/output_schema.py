@@ -1,6 +1,8 @@
-"""The schema against which programs on this node check the XML (pcs does): the one that Pacemaker's package installed.
+"""Detects the version of the XML output schema that Pacemaker's package installed on this node.
 
-Each version of it refuses attributes that it does not know, and a later one may demand more.
+Programs such as pcs validate the status XML against that schema. Each version rejects attributes that it does not know,
+and a later version may require more. The constants below are the versions (the N of 2.N) that introduced each
+attribute.
 """
 
 from __future__ import annotations
@@ -10,13 +12,15 @@ import os
 import re
 
 PLACE = "/usr/share/pacemaker/api"
-MAINTENANCE = 28  # of a resource: may be left out
-REMOVED = 41  # of a resource and its history, beside the former name `orphaned`: must be there
-FENCING = 42  # `fencing-enabled` and `fencing-timeout-ms`, beside the former names: must be there
+MAINTENANCE = 28  # a resource's `maintenance`; optional
+REMOVED = 41  # `removed` on a resource and its history, next to the old name `orphaned`; required
+FENCING = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the old names; required
 
 
 def knows(feature: int, *, by_default: bool = False) -> bool:
-    """Whether the installed schemas have it. `by_default`: where there are none, so that nothing is checked."""
+    """Return whether the installed schemas have a feature. If none is installed, nothing is validated, and `by_default`
+    is returned.
+    """
     try:
         newest = _newest(PLACE, os.stat(PLACE).st_mtime_ns)
     except OSError:
@@ -26,6 +30,8 @@ def knows(feature: int, *, by_default: bool = False) -> bool:
 
 @functools.lru_cache(maxsize=4)
 def _newest(place: str, changed: int) -> int:
-    """2.N, by the schemas of the status; 0: there are none."""
+    """Return the N of the newest status schema 2.N, or 0 if there is none. `mtime_ns` serves only to invalidate the
+    cache.
+    """
     versions = (re.fullmatch(r"(?:resources|crm_mon)-2\.(\d+)\.rng", name) for name in os.listdir(place))
     return max((int(found[1]) for found in versions if found), default=0)

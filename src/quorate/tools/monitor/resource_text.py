@@ -1,4 +1,7 @@
-"""The list of resources as text, as crm_mon and crm_resource print it, and the sections about storage sets."""
+"""Writes the list of resources as text, as crm_mon and crm_resource print it.
+
+It also writes the sections about storage sets (a RAID with its volumes, which fails over between storage controllers).
+"""
 
 from __future__ import annotations
 
@@ -29,12 +32,15 @@ from .status import ClusterStatus, name_key
 from .storage_sets import SetState, Whereabouts, states
 from .words import Lines
 
-Names = frozenset[str] | None  # None: no filter
+Names = frozenset[str] | None  # None means no filter
 
 
 class ResourceText:
-    """Writes resources into `lines`. `only_nodes`, `only_resources`: names that pass, None for all. `with_nodes`: say
-    where a primitive runs (crm_resource --list does not)."""
+    """Writes resources into `lines`.
+
+    `only_nodes` and `only_resources` are the names to show, or None for all. `with_nodes` says whether to show where a
+    primitive runs (crm_resource --list does not).
+    """
 
     def __init__(
         self,
@@ -54,7 +60,7 @@ class ResourceText:
         self.with_nodes = with_nodes
 
     def write_list(self) -> None:
-        """The section; nothing at all when resources were listed by node and inactive ones are not wanted."""
+        """Write the resources section. Write nothing if resources are listed by node and inactive ones are not shown."""
         shown = self.shown
         if shown.by_node:
             if not shown.inactive:
@@ -70,7 +76,7 @@ class ResourceText:
         self.lines.end_section()
 
     def write_items(self) -> bool:
-        """Write the resources without a title. Returns whether there was anything."""
+        """Write the resources without a title, and return whether there were any."""
         before = len(self.lines.lines)
         if self.shown.brief and not self.shown.by_node:
             self.brief([r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._passes(r)])
@@ -102,7 +108,8 @@ class ResourceText:
         if only is not None and not self._passes(rsc, only):
             return
         if rsc.kind is ResourceVariant.PRIMITIVE:
-            if rsc.meta.get("internal") != "true" or self.shown.detail:  # implied by what is configured
+            # internal resources are implied by the configured ones
+            if rsc.meta.get("internal") != "true" or self.shown.detail:
                 self._primitive(rsc)
         elif rsc.kind is ResourceVariant.GROUP:
             self._group(rsc, only)
@@ -165,7 +172,7 @@ class ResourceText:
         self.lines.end()
 
     def _stands_alone(self, clone: Resource, child: Resource) -> bool:
-        """Whether an instance gets a line of its own, instead of its node's name in a list."""
+        """Return whether an instance gets its own line, instead of only its node's name in a list."""
         partly = is_active(child, wholly=False)
         if self.shown.detail:
             return True
@@ -188,7 +195,7 @@ class ResourceText:
             self.lines.item(f"{title}: [ {' '.join(names)} ]")
 
     def _stopped_lists(self, rsc: Resource, active: int) -> None:
-        """Where no instance runs, by reason; only when there are fewer instances than there may be."""
+        """List the nodes without a running instance, grouped by reason, if fewer instances run than clone-max allows."""
         assert rsc.clone is not None
         if rsc.clone.clone_max <= active:
             return
@@ -206,7 +213,9 @@ class ResourceText:
             self._node_list(reason, by_reason[reason])
 
     def _may_be_listed(self, rsc: Resource, node: Node) -> bool:
-        """Where it may run; before that is known (in an asymmetric cluster) where it was looked for."""
+        """Return whether the clone may run on the node or, while that is unknown (in an asymmetric cluster), was probed
+        there.
+        """
         return node.index in (rsc.allowed or rsc.known_on)
 
     def _bundle(self, rsc: Resource, only: Names) -> None:
@@ -227,7 +236,7 @@ class ResourceText:
             parts = [part for part in replica_parts(replica) if inner is None or self._passes(part, inner)]
             if self.shown.detail or (
                 inner is not None and parts
-            ):  # the parts that were asked for, and not what they make up
+            ):  # show the parts that match the filter, not the whole replica
                 self._replica_detail(replica, len(bundle.replicas), parts)
             elif parts:
                 self._replica(replica)
@@ -251,7 +260,9 @@ class ResourceText:
         self.lines.item(self._line(rsc, name, node))
 
     def brief(self, resources: list[Resource], *, by_node: bool = False, totals: bool = False) -> None:
-        """Counts by agent (and node); with `totals`, or when inactive ones are listed, out of how many."""
+        """Write the number of active resources by agent and node. With `totals`, or if inactive ones are listed, add
+        the total.
+        """
         totals = totals or (self.shown.inactive and not by_node)
         total: Counter[str] = Counter(r.agent for r in resources)
         active: dict[str, Counter[str]] = {}
@@ -281,7 +292,8 @@ def _in_parentheses(words: list[str]) -> str:
     return f" ({', '.join(words)})" if words else ""
 
 
-# Which storage sets are not where they belong, and which need somebody: sections that only clusters with such sets ever have.
+# The sections on storage sets that are not on their home node or that need an operator. Only clusters with storage sets
+# have them.
 
 
 def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:

@@ -1,7 +1,11 @@
-"""What can be said of a resource as it stands: active or not, where, in which state, with which remarks.
+"""Facts that the status shows about a resource: whether it is active, on which nodes, in which state, and with which
+remarks.
 
-All read from an unpacked `WorkingSet`; the renderers only arrange it. Source: crm_mon's manual and its output on the
-vectors; the rule when an instance of a clone is listed by itself is in `instance_stands_alone`.
+Everything is read from an unpacked `WorkingSet` (the scheduler's view of the CIB); the renderers only lay it out. A
+"collective" is a group, clone or bundle.
+
+Source: crm_mon's manual and its output on the test vectors. `instance_stands_alone` has the rule for when a clone
+instance is listed on its own line.
 """
 
 from __future__ import annotations
@@ -17,12 +21,15 @@ INVALID_PARAMETER, NOT_INSTALLED, NOT_INSTALLED_STATUS = "2", "5", "7"
 
 
 def display_id(rsc: Resource) -> str:
-    """Instances of anonymous clones go by the name without number."""
+    """Return the id to display. Instances of anonymous clones are shown without their instance number."""
     return rsc.id if rsc.unique else rsc.xml.get("id") or rsc.history_id
 
 
 def is_active(rsc: Resource, *, wholly: bool) -> bool:
-    """Whether a resource is active. `wholly`: every part of a collective; else any part."""
+    """Return whether a resource is active.
+
+    With `wholly`, every part of a collective must be active; otherwise one active part is enough.
+    """
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
     if rsc.kind is ResourceVariant.BUNDLE:
@@ -35,7 +42,7 @@ def is_active(rsc: Resource, *, wholly: bool) -> bool:
 
 
 def is_bundle_connection(rsc: Resource) -> bool:
-    """The connection that a bundle implies: not listed with its node."""
+    """Return whether this is the implicit remote connection of a bundle, which is not listed under its node."""
     return rsc.is_remote_connection and rsc.parent is not None and rsc.parent.kind is ResourceVariant.BUNDLE
 
 
@@ -48,7 +55,7 @@ def bundle_parts(rsc: Resource) -> Iterator[Resource]:
 
 
 def replica_parts(replica: BundleReplica) -> list[Resource]:
-    """The parts of a replica, in the order in which they are listed."""
+    """Return the parts of a bundle replica in display order."""
     return [part for part in (replica.ip, replica.child, replica.container, replica.remote) if part is not None]
 
 
@@ -60,7 +67,7 @@ def current_role(rsc: Resource) -> Role:
 
 
 def nodes_of(rsc: Resource) -> list[Node]:
-    """Where it (or any part of it) is active, each node once."""
+    """Return the nodes on which the resource or any part of it is active, without duplicates."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return list(rsc.running_on)
     found: dict[int, Node] = {}
@@ -72,11 +79,12 @@ def nodes_of(rsc: Resource) -> list[Node]:
 
 
 def runs_on_any(rsc: Resource, only: frozenset[str] | None) -> bool:
+    """Return whether the resource is active on one of the nodes named in `only`. None means no filter."""
     return only is None or any(node.name in only for node in nodes_of(rsc))
 
 
 def current_node(rsc: Resource) -> Node | None:
-    """The node a primitive is said to run on: an online one before others, and not the target of a migration."""
+    """Return the node to show for a primitive: prefer an online node, and the source of a migration over its target."""
     best: Node | None = None
     for node in rsc.running_on:
         if best is None or (not best.online and node.online) or (best.unclean and not node.unclean and node.online):
@@ -87,14 +95,16 @@ def current_node(rsc: Resource) -> Node | None:
 
 
 def target_role_text(rsc: Resource) -> str | None:
-    """The target role as written in the configuration (own, inherited, default, or of what a collective holds), None when nothing is
-    set."""
+    """Return the target role as written in the configuration, or None if it is not set.
+
+    The value may be the resource's own, inherited, a default, or that of a collective's first child.
+    """
     own = rsc.meta.get("target-role")
     return rsc.children[0].meta.get("target-role") if own is None and rsc.children else own
 
 
 def is_disabled(rsc: Resource) -> bool:
-    """The administrator keeps it from running, or from being promoted."""
+    """Return whether the target role keeps the resource from running or from being promoted."""
     if rsc.target_role is Role.STOPPED:
         return True
     return rsc.target_role is Role.UNPROMOTED and rsc.top.promotable
@@ -108,24 +118,27 @@ def shown_role(rsc: Resource) -> str:
 
 
 def shown_state(rsc: Resource) -> str:
-    """The action under way ("Starting"), else the role."""
+    """Return the action in flight (such as "Starting"), or else the role."""
     if rsc.pending_task in ("Starting", "Stopping", "Migrating", "Promoting", "Demoting"):
         return rsc.pending_task
     return shown_role(rsc)
 
 
 def pending_text(rsc: Resource) -> str | None:
-    """A pending action that does not show in the state: a recurring monitor's first run."""
+    """Return the pending action that `shown_state` does not show: the first run of a recurring monitor."""
     return "Monitoring" if rsc.pending_task == "Monitoring" else None
 
 
 def masked_probes(ws: WorkingSet) -> dict[str, dict[str, int]]:
-    """Probes that say "cannot run here" (agent not installed, parameters do not fit): exit codes by history id and node.
-    They are no failures; they are shown beside the resource that is stopped."""
+    """Return the exit codes of masked probes, by history id and node name.
+
+    A masked probe reported that the resource cannot run on the node (agent not installed, or invalid parameters). It
+    does not count as a failure and is shown next to the stopped resource.
+    """
     found = ws.extra.get("masked_probes")
     if found is None:
         found = ws.extra["masked_probes"] = {}
-        for failure in ws.failures:  # what expired is none
+        for failure in ws.failures:  # does not include expired failures
             code = masked_code(failure.xml)
             if code is not None:
                 found.setdefault(failure.history_id, {})[failure.node.name] = code
@@ -134,7 +147,7 @@ def masked_probes(ws: WorkingSet) -> dict[str, dict[str, int]]:
 
 
 def masked_code(op: etree._Element) -> int | None:
-    """The exit code to show when the operation is such a probe."""
+    """Return the exit code to show if the operation is a masked probe (see `masked_probes`), else None."""
     if op.get("operation") != "monitor" or (op.get("interval-ms") or op.get("interval", "0")) != "0":
         return None
     code, status = op.get("rc-code"), op.get("op-status")
@@ -144,7 +157,7 @@ def masked_code(op: etree._Element) -> int | None:
 
 
 def failed_probe(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
-    """Exit code of such a probe of a resource that is not running (with `node`: there)."""
+    """Return the exit code of a stopped resource's masked probe on `node`, or on any node if `node` is None."""
     by_node = masked_probes(ws).get(rsc.history_id) or masked_probes(ws).get(display_id(rsc)) or {}
     if node is not None:
         return by_node.get(node)
@@ -152,7 +165,7 @@ def failed_probe(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
 
 
 def remarks(rsc: Resource, node: Node | None) -> list[str]:
-    """What stands in parentheses behind a primitive's state."""
+    """Return the remarks that are shown in parentheses after a primitive's state."""
     words: list[str] = []
     if node is not None and not node.online and node.unclean:
         words.append("UNCLEAN")
@@ -179,9 +192,13 @@ def remarks(rsc: Resource, node: Node | None) -> list[str]:
 def primitive_line(
     ws: WorkingSet, rsc: Resource, name: str, node: Node | None, *, with_node: bool = True, described: bool = False
 ) -> str:
-    """`name	(agent):	 State node (remarks) (description)`; the last where it is asked for, or the place is not told."""
+    """Return a primitive's status line: `name (agent): State node (remarks) (description)`, with tabs around the agent.
+
+    The description is included if `described` is set, if the node is omitted, or if the resource is active on several
+    nodes.
+    """
     if len(rsc.running_on) > 1:
-        node = None  # what is on several nodes is told of all of them at once
+        node = None  # all the nodes are listed together at the end of the line
     text = f"{name}\t({rsc.agent}):\t"
     if rsc.removed:
         text += " ORPHANED"
@@ -207,14 +224,15 @@ def primitive_line(
 
 
 def description_text(rsc: Resource) -> str:
-    """What the configuration says about it, in parentheses."""
+    """Return the configured description in parentheses, or "" if there is none."""
     description = rsc.xml.get("description")
     return f" ({description})" if description else ""
 
 
 def collective_remarks(rsc: Resource) -> list[str]:
     words: list[str] = []
-    if rsc.kind is not ResourceVariant.BUNDLE and is_disabled(rsc):  # of a bundle its replicas say so
+    # for a bundle, the replicas carry this remark
+    if rsc.kind is not ResourceVariant.BUNDLE and is_disabled(rsc):
         words.append("disabled")
     if rsc.maintenance:
         words.append("maintenance")
@@ -224,7 +242,7 @@ def collective_remarks(rsc: Resource) -> list[str]:
 
 
 def any_below(rsc: Resource, wanted: str) -> bool:
-    """Whether the flag is set on it or on anything in it."""
+    """Return whether the boolean attribute named `flag` is set on the resource or on any descendant."""
     return bool(getattr(rsc, wanted)) or any(any_below(child, wanted) for child in rsc.children)
 
 

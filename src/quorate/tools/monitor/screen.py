@@ -1,4 +1,7 @@
-"""A terminal that shows one page at a time and gives single keys. What stands on the page is decided elsewhere."""
+"""Terminal handling for the interactive crm_mon: draw one page at a time and read single key presses.
+
+The caller decides what is on the page.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +18,11 @@ from types import TracebackType
 
 _HOME, _END_OF_LINE, _REST = "\033[H", "\033[K", "\033[J"
 _STYLE = re.compile(r"\033\[[\d;]*m")
-GONE = ""  # what `key` gives when nobody can type any more
+GONE = ""  # returned by `read_key` when no more input can arrive
 
 
 class Screen:
-    """Use as a context manager: afterwards the terminal is as it was."""
+    """The terminal. Use it as a context manager, which restores the terminal settings on exit."""
 
     def __init__(self) -> None:
         self._input = sys.stdin.fileno()
@@ -31,33 +34,37 @@ class Screen:
     def __exit__(
         self, _kind: type[BaseException] | None, _value: BaseException | None, _trace: TracebackType | None
     ) -> None:
-        with contextlib.suppress(termios.error):  # it may be closed
+        with contextlib.suppress(termios.error):  # the terminal may be closed
             if self._is_ours():
                 termios.tcsetattr(self._input, termios.TCSADRAIN, self._former)
 
     def show(self, text: str) -> None:
-        """Draw a page over the former page, from its top: banners stand there."""
+        """Draw a page over the previous one. A page that is too long keeps its top, where the banners are."""
         columns, rows = shutil.get_terminal_size()
         lines = fitting(text.rstrip("\n").split("\n"), columns, rows - 1)
         sys.stdout.write(_HOME + "".join(f"{line}{_END_OF_LINE}\n" for line in lines) + _REST)
         sys.stdout.flush()
 
     def key(self, seconds: float | None) -> str | None:
-        """The next key that is pressed. None if none was pressed in time. In the background there are no keys."""
+        """Return the next key press, or None if there is none within `seconds`. A background process only waits and
+        gets None.
+        """
         if not self._is_ours():
             time.sleep(1 if seconds is None else seconds)
             return None
         try:
             tty.setcbreak(
                 self._input, termios.TCSANOW
-            )  # each time: after a pause (Ctrl+Z) the shell may have changed it
+            )  # set on every call: the shell may have changed the mode during a suspend (Ctrl+Z)
             ready, _, _ = select.select([self._input], [], [], seconds)
             return os.read(self._input, 1).decode(errors="replace") if ready else None
         except (OSError, termios.error):  # the terminal is closed
             return GONE
 
     def _is_ours(self) -> bool:
-        """A process in the background that changes the terminal is stopped."""
+        """Return whether this process is in the foreground. A background process that changes the terminal settings is
+        stopped.
+        """
         try:
             return os.tcgetpgrp(self._input) == os.getpgrp()
         except OSError:
@@ -65,7 +72,7 @@ class Screen:
 
 
 def fitting(lines: list[str], columns: int, rows: int) -> list[str]:
-    """The first ones, if not all have room, and how many are missing."""
+    """Return the lines that fit on the screen. If some do not fit, end with a line that says how many were left out."""
     heights = [max(1, -(-len(_STYLE.sub("", line).expandtabs()) // max(1, columns))) for line in lines]
     if sum(heights) <= rows:
         return lines

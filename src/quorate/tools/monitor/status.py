@@ -1,7 +1,7 @@
-"""The status of a cluster as one value: the unpacked CIB with the facts that are not in it.
+"""The cluster status as a single value: the unpacked CIB plus the facts that the CIB does not hold.
 
-`build` reads a CIB and, when the cluster is live, the manager's `StatusReply`. All renderers draw from here; nothing is
-decided, only looked up: which operations a history shows, which failures, bans and fencings.
+`build` takes a CIB and, for a live cluster, the manager's `StatusReply`. All crm_mon renderers get their data from this
+module. It makes no scheduling decisions; it only looks up which operations, failures, bans and fencing events to show.
 """
 
 from __future__ import annotations
@@ -29,21 +29,21 @@ from .options import ShownParts
 from .resources import bundle_parts, display_id, masked_code
 from .words import newest_first
 
-COUNTS_BY_OPERATION = [3, 0, 13]  # feature set
+COUNTS_BY_OPERATION = [3, 0, 13]  # the first CRM feature set that counts failures per operation
 HIDDEN_ATTRIBUTES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")
 
 
 class ClusterStatus(msgspec.Struct, kw_only=True):
-    """The state of a cluster, with what is to be shown of it. `now`: wall seconds of the look. `reply`: None offline. `node_names`,
-    `resource_names`: the filters' names, None for all."""
+    """The state of a cluster, together with the selection of what to show."""
 
     ws: WorkingSet
-    now: int
-    reply: protocol.StatusReply | None = None
+    now: int  # wall-clock time of the snapshot, in seconds
+    reply: protocol.StatusReply | None = None  # None if the CIB does not come from a live cluster
     shown: ShownParts
-    node_names: frozenset[str] | None = None
-    resource_names: frozenset[str] | None = None
-    frozen: frozenset[str] = frozenset()  # ids of what a lost ticket blocks; the summary counts what failures block
+    node_names: frozenset[str] | None = None  # names that pass the node filter; None for all
+    resource_names: frozenset[str] | None = None  # names that pass the resource filter; None for all
+    # ids of resources blocked by a lost ticket; the summary counts only those blocked by failures
+    frozen: frozenset[str] = frozenset()
 
     @property
     def cib(self) -> etree._Element:
@@ -53,11 +53,12 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
         return self.node_names is None or name in self.node_names
 
     def shows_any_of(self, rsc: Resource) -> bool:
-        """Whether anything passes of the collective that it belongs to."""
+        """Return whether the resource or any of its descendants passes the resource filter."""
         parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
         return self.shows_resource(rsc) or any(self.shows_any_of(part) for part in parts)
 
     def shows_resource(self, rsc: Resource | None, name: str = "") -> bool:
+        """Return whether the resource, one of its ancestors, or `name` matches the resource filter."""
         if self.resource_names is None:
             return True
         current = rsc
@@ -69,24 +70,24 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
     @property
     def headlines(self) -> tuple[str, ...]:
-        """The headlines of a running cluster: what is down, and what would be with the next loss."""
+        """The headlines of a live cluster: what is down, and what one more failure would take down."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply)
 
     @property
     def outages(self) -> tuple[str, ...]:
-        """The part of the headlines that says what is down."""
+        """The headlines that report what is down."""
         return () if self.reply is None else headlines(self.cib, self.now, self.reply, is_down=True)
 
     @property
     def banners(self) -> tuple[str, ...]:
-        """The banners of a running cluster; what a file holds is crm_verify's business."""
+        """The warning banners of a live cluster. Problems in a CIB file are left to crm_verify."""
         if self.reply is None:
             return ()
         return (*self.reply.banners, *self._odd)
 
     @property
     def first_lines(self) -> tuple[str, ...]:
-        """Headlines and banners, the most important first."""
+        """The headlines and banners, most important first."""
         return () if self.reply is None else first_lines(self.cib, self.now, self.reply, self._odd)
 
     @property
@@ -95,6 +96,8 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
 
 
 class HistoryOperation(msgspec.Struct, frozen=True, kw_only=True):
+    """One operation in a resource's history on a node."""
+
     call: str
     task: str  # "probe" for a monitor without interval
     rc: int
@@ -105,19 +108,21 @@ class HistoryOperation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ResourceHistory(msgspec.Struct, frozen=True, kw_only=True):
-    """`operations` empty: only the fail count is shown."""
+    """A resource's operation history and fail count on one node."""
 
     id: str
     resource: Resource | None
     threshold: int
     fail_count: int
     last_failure: int
-    operations: tuple[HistoryOperation, ...]
+    operations: tuple[HistoryOperation, ...]  # if empty, only the fail count is shown
 
 
 class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
+    """One entry under "Failed Resource Actions"."""
+
     key: str
-    has_key: bool  # older histories only have ids
+    has_key: bool  # whether the entry has an operation key; older histories have only ids
     resource: str
     task: str
     interval_ms: int
@@ -129,13 +134,15 @@ class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
     last_change: int | None
     exec_ms: int | None
     queue_ms: int | None
-    raw_reason: str  # as recorded; "none" and "" are no reason
+    raw_reason: str  # as recorded; "none" and "" mean that there is no reason
     exec_text: str | None
     queue_text: str | None
-    said: Said = ""  # the reason, with its code
+    said: Said = ""  # the exit reason as a localizable message, with its message code
 
 
 class Ban(msgspec.Struct, frozen=True, kw_only=True):
+    """A location constraint that gives a resource a negative score on a node."""
+
     id: str
     resource: str
     node: str
@@ -146,11 +153,15 @@ class Ban(msgspec.Struct, frozen=True, kw_only=True):
 def build(
     cib: etree._Element, now: int, *, reply: protocol.StatusReply | None = None, shown: ShownParts | None = None
 ) -> ClusterStatus:
-    """CommandFailed(105) when a filter names nothing known."""
+    """Build the status from a CIB and, for a live cluster, the manager's reply.
+
+    Raises CommandFailed(105) if a filter names nothing known.
+    """
     ws = unpack(cib, now)
     shown = shown or ShownParts()
     blocked = {rsc.id for rsc in ws.all_resources if rsc.blocked}
-    if shown.has("tickets") or shown.has("bans"):  # what a lost ticket does to its resources is seen with the tickets
+    # the effect of a lost ticket on its resources is shown along with the tickets
+    if shown.has("tickets") or shown.has("bans"):
         for element in cib.iterfind("configuration/constraints/rsc_ticket"):
             unpack_ticket(ws, element)
     for facts in reply.nodes if reply is not None else ():
@@ -169,14 +180,14 @@ def build(
 
 
 def _tagged(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
-    """A name stands for itself, a tag for all it is given to."""
+    """Return `name` plus, if it is a tag, the ids that it refers to. Return None if there is no filter."""
     if name is None or name == "*":
         return None
     return frozenset((name, *ws.tags.get(name, ())))
 
 
 def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
-    """A tag gives nodes by their ids."""
+    """Expand the node filter. A tag refers to nodes by id, so their names are added."""
     found = _tagged(ws, name)
     if found is None:
         return None
@@ -184,7 +195,7 @@ def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
 
 
 def name_key(name: str) -> tuple[tuple[int, int, str], ...]:
-    """The key for sorting names: numbers in names count as numbers, case does not matter."""
+    """Return a natural sort key for a name: digits compare as numbers, and case is ignored."""
     return tuple(
         (0, whole(part), "") if part.isdecimal() else (1, 0, part.lower()) for part in re.split(r"(\d+)", name) if part
     )
@@ -199,7 +210,7 @@ def shown_nodes(status: ClusterStatus) -> list[Node]:
 
 
 def host_of(node: Node) -> str:
-    """The node on which a guest node's container runs ("" when nowhere)."""
+    """Return the name of the node that runs a guest node's container, or "" if it is not running."""
     connection = node.remote_resource
     if connection is None or connection.container is None or not connection.container.running_on:
         return ""
@@ -216,27 +227,35 @@ def display_name(node: Node, *, detail: bool) -> str:
 
 
 def feature_set_of(node: Node) -> str | None:
-    """A node's feature set. None for remote and guest nodes; a cluster node that does not tell is older than the attribute."""
+    """Return a node's feature set, or None for remote and guest nodes.
+
+    A cluster node that reports none is assumed to predate the feature set attribute.
+    """
     if node.is_remote_or_guest:
         return None
     return node.feature_set or "<3.15.1"
 
 
 def is_mixed_version(status: ClusterStatus) -> bool:
-    """Whether the members run versions that may decide differently, as during a rolling upgrade. A file's silence means an old one;
-    a running cluster's, that the node has not told yet."""
+    """Return whether the members run versions that may decide differently, as during a rolling upgrade.
+
+    In a CIB file, a missing feature set means an old version. In a live cluster, it means that the node has not
+    reported it yet.
+    """
     members = [node for node in status.ws.nodes if node.online and node.expected_up and not node.is_remote_or_guest]
     found = {node.feature_set if status.reply is not None else feature_set_of(node) for node in members}
     return len(found - {None}) > 1
 
 
 def attributes_of(node: Node) -> list[tuple[str, str]]:
-    """What a status shows, sorted by name: without internal ones."""
+    """Return the node attributes to show, sorted by name. Internal attributes are left out."""
     return sorted((n, v) for n, v in node.attributes.items() if not n.startswith(HIDDEN_ATTRIBUTES))
 
 
 def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
-    """The value that an attribute of a ping or pingd resource has with full connectivity."""
+    """Return the value that a ping or pingd resource gives the attribute `name` at full connectivity, or None if none
+    sets it.
+    """
     for rsc in status.ws.all_resources:
         if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.agent_type not in ("ping", "pingd"):
             continue
@@ -252,7 +271,7 @@ def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
 
 
 def parameters_of(rsc: Resource) -> dict[str, str]:
-    """Instance attributes as written, without rules."""
+    """Return the instance attributes as written, without evaluating rules."""
     found: dict[str, str] = {}
     for pair in rsc.xml.iterfind("instance_attributes/nvpair"):
         found.setdefault(pair.get("name", ""), pair.get("value", ""))
@@ -260,8 +279,10 @@ def parameters_of(rsc: Resource) -> dict[str, str]:
 
 
 def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node, list[ResourceHistory]]]:
-    """The histories of resources, by node in the order of the status section, for nodes that are online (those without a history too).
-    Without `operations` only what has failed."""
+    """Yield each online node with its resource histories (possibly none), in the order of the CIB's status section.
+
+    Without `operations`, include only resources that have failed.
+    """
     for state in status.cib.iterfind("status/node_state"):
         node = status.ws.node_by_name.get(state.get("uname", "")) or status.ws.node_by_id.get(state.get("id", ""))
         if node is None or not node.online or not status.shows_node(node.name):
@@ -294,12 +315,16 @@ def _history(status: ClusterStatus, node: Node, entry: etree._Element, operation
 
 
 def _is_shown_with_others(status: ClusterStatus, rsc: Resource) -> bool:
-    """What belongs to a clone or bundle comes with it as soon as a part of that is wanted; members of a group do not."""
+    """Return whether the resource is shown because another part of its clone or bundle passes the filter.
+
+    Members of a plain group are not shown this way.
+    """
     top = rsc.top_with_bundle
     return top.kind is not ResourceVariant.GROUP and status.shows_any_of(top)
 
 
 def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Resource | None:
+    """Return the resource that a history id refers to, preferring the clone instance that runs on `node`."""
     found = ws.resource_by_id.get(name)
     candidates = (
         [found]
@@ -343,8 +368,11 @@ def _operations(entry: etree._Element) -> list[HistoryOperation]:
 
 
 def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[int, int]:
-    """Sum over operations and the last failure, as node attributes say (expired or not). Clusters up to feature set 3.0.12
-    counted by resource; counts by operation in their status are not theirs."""
+    """Return a resource's fail count (summed over its operations) and the time of its last failure.
+
+    Both come from node attributes, whether expired or not. Clusters up to feature set 3.0.12 counted per resource, so
+    per-operation counts in their status are ignored.
+    """
     by_operation = _numbers(feature_set) >= COUNTS_BY_OPERATION
     total, last = 0, 0
     for key, value in node.attributes.items():
@@ -373,6 +401,7 @@ def _number(text: str | None) -> int | None:
 
 
 def failures(status: ClusterStatus) -> list[ShownFailure]:
+    """Return the failed actions on online nodes that pass the filters, one per operation and node."""
     found = []
     seen: set[tuple[str, str]] = set()
     for operation in status.ws.failures:
@@ -411,7 +440,7 @@ def failures(status: ClusterStatus) -> list[ShownFailure]:
 
 
 def _resource_in(key: str, fallback: str) -> str:
-    """The resource of an operation key NAME_TASK_INTERVAL."""
+    """Return the resource name in an operation key of the form NAME_TASK_INTERVAL."""
     head, _, interval = key.rpartition("_")
     if not interval.isdecimal():
         return fallback
@@ -422,7 +451,9 @@ def _resource_in(key: str, fallback: str) -> str:
 
 
 def bans(status: ClusterStatus) -> list[Ban]:
-    """Location constraints that keep a resource from a node, the last of the configuration first (as crm_mon does)."""
+    """Return the location constraints that ban a resource from a node, in reverse configuration order (as crm_mon
+    does).
+    """
     found = []
     constraints = status.cib.findall("configuration/constraints/rsc_location")
     for location in reversed(constraints):
@@ -438,7 +469,7 @@ def bans(status: ClusterStatus) -> list[Ban]:
 
 
 def tickets(ws: WorkingSet) -> list[Ticket]:
-    """The tickets that have a state, then those that only constraints name: they are revoked."""
+    """Return the tickets that have a state, followed by those that only constraints name, which count as revoked."""
     named = [
         str(each.get("ticket"))
         for each in ws.cib.iterfind("configuration/constraints/rsc_ticket")
@@ -448,6 +479,7 @@ def tickets(ws: WorkingSet) -> list[Ticket]:
 
 
 def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource]:
+    """Return the resources that a location constraint applies to, with patterns, tags and templates expanded."""
     names = [location.get("rsc")] if location.get("rsc") else []
     names += [ref.get("id") for ref in location.iterfind("resource_set/resource_ref")]
     pattern = location.get("rsc-pattern")
@@ -455,7 +487,7 @@ def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource
         negated = pattern.startswith("!")
         try:
             expression = compiled(pattern.removeprefix("!"))
-        except PatternError:  # the scheduler passes it over, too, and says so
+        except PatternError:  # the scheduler also skips the constraint, and reports that
             return []
         names += [r.id for r in ws.resources if (expression.search(r.id) is not None) != negated]
     resolved: list[Resource] = []
@@ -468,8 +500,10 @@ def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource
 
 
 def weights_of(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, Node, int, bool]]:
-    """Nodes with the score that the constraint gives them, by its node or by its rules as they hold now, and the id of
-    the constraint or rule."""
+    """Yield (constraint or rule id, node, score, promoted only) for each node that a location constraint scores.
+
+    The constraint either names its node or has rules, which are evaluated for the current time.
+    """
     promoted = (location.get("role") or "").lower() in ("master", "promoted")
     if location.get("node"):
         node = ws.node_by_name.get(location.get("node", ""))
@@ -482,7 +516,7 @@ def weights_of(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, 
         nodes = sorted_nodes(ws)
         for node in (
             reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes
-        ):  # as the peer has them
+        ):  # the same order as Pacemaker
             if evaluate_rule(rule, RuleInput(now=ws.now, node_attributes=_rule_attributes(node))):
                 yield rule.get("id", ""), node, weight, role
 
@@ -497,7 +531,7 @@ def _rule_attributes(node: Node) -> dict[str, str]:
 
 
 def all_fences(status: ClusterStatus) -> list[protocol.FenceRecord]:
-    """Newest first; reduced to the latest of each kind below level 3."""
+    """Return the fencing events, newest first. Below fence history level 3, keep only the latest of each kind."""
     records = newest_first(r for r in (status.reply.fences if status.reply else ()) if status.shows_node(r.target))
     if status.shown.fence_level >= 3:
         return records
@@ -510,7 +544,7 @@ def all_fences(status: ClusterStatus) -> list[protocol.FenceRecord]:
 def fences(
     status: ClusterStatus,
 ) -> tuple[list[protocol.FenceRecord], list[protocol.FenceRecord], list[protocol.FenceRecord]]:
-    """Failed, pending and successful fencings, each newest first."""
+    """Return the failed, pending and successful fencing events, each list newest first."""
     by_state: dict[str, list[protocol.FenceRecord]] = {"failed": [], "pending": [], "success": []}
     for record in all_fences(status):
         by_state.setdefault(record.state, []).append(record)

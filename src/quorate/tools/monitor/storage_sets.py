@@ -1,4 +1,9 @@
-"""Where each storage set is, and what of it is up, from an unpacked CIB. Pure. What nobody can know is not called stopped."""
+"""Work out from an unpacked CIB where each storage set runs and which of its parts are up. The functions are pure.
+
+A storage set is a RAID set with its volumes. It runs on one controller (a cluster node) at a time, normally its "home"
+node. Clients reach a volume through a volume export (`front`), a promotable resource, or through an NFS share. A state
+that cannot be known, because a lost node is not fenced yet, is never reported as stopped.
+"""
 
 from __future__ import annotations
 
@@ -14,16 +19,21 @@ from quorate.model.storage_sets import Share, StorageSet, storage_of
 
 
 class Whereabouts(enum.Enum):
+    """Where a storage set runs, relative to its home node."""
+
     HOME = "home"
-    AWAY = "away"
-    HOMELESS = "no-home"  # it runs, and nobody has said where it belongs
-    TWICE = "twice"
+    AWAY = "away"  # taken over by another controller
+    HOMELESS = "no-home"  # running, but no home node is configured
+    TWICE = "twice"  # active on more than one node
     STOPPED = "stopped"
     UNKNOWN = "unknown"
 
 
 class Cache(enum.Enum):
-    """What an answer to a client's write means. The agent switches to write-through whenever the mirror or the RAID is not whole."""
+    """The write cache mode, which determines what the acknowledgement of a client's write means.
+
+    The agent switches to write-through whenever the mirror or the RAID is degraded.
+    """
 
     NONE = "none"
     WRITE_BACK = "write-back"
@@ -32,28 +42,28 @@ class Cache(enum.Enum):
 
 
 class Path(msgspec.Struct, frozen=True, kw_only=True):
-    """A controller by which clients reach a volume. `is_best`: the set runs there; the other one passes everything on. `worry`: why
-    that does not work at the moment."""
+    """A controller through which clients reach a volume."""
 
     node: str
-    is_best: bool
-    worry: str = ""
+    is_best: bool  # the set runs on this controller; the other controller forwards all I/O to it
+    worry: str = ""  # why the path does not work at the moment, or ""
 
 
 class SetState(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of one set. `node`: where it runs, or was seen last; "" for nowhere. `task`: "Starting" or "Stopping" while that lasts.
-    `ports`: interface -> node -> has link, None where nobody has looked yet. `paths`: by volume. `unserved`: by volume with files, the
-    resources that clients miss. `unsure`: volumes that clients may reach by a controller that is lost and not fenced yet. `worry`: what the
-    last monitor said of a set that runs and is not whole; None while there was none."""
+    """The state of one storage set."""
 
-    each: StorageSet
+    each: StorageSet  # the set as configured
     whereabouts: Whereabouts
-    node: str = ""
-    task: str = ""
+    node: str = ""  # where the set runs or was last seen; "" for nowhere
+    task: str = ""  # "Starting" or "Stopping" while that action is in flight
+    # interface -> node -> has link; None if not checked yet
     ports: Mapping[str, Mapping[str, bool | None]] = {}
-    paths: Mapping[str, tuple[Path, ...]] = {}
+    paths: Mapping[str, tuple[Path, ...]] = {}  # by volume name
+    # by NFS share name: the resources that clients need and that are not running
     unserved: Mapping[str, tuple[str, ...]] = {}
+    # volumes that clients may still reach through a lost, unfenced controller
     unsure: frozenset[str] = frozenset()
+    # why the running set is degraded, from the last monitor; "" if healthy, None if there is no result yet
     worry: str | None = None
 
     @property
@@ -64,7 +74,7 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def sentence(self) -> str:
-        """Where the set is, in words, without its name."""
+        """The set's location as a phrase, without the set's name."""
         home, node = self.each.home, self.node
         match self.whereabouts:
             case Whereabouts.HOME:
@@ -83,7 +93,7 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def states(ws: WorkingSet) -> list[SetState]:
-    """The states of all sets, by name."""
+    """Return the states of all storage sets, sorted by name."""
     return [_state(ws, each) for each in sorted(storage_of(ws.cib).sets, key=lambda each: each.name)]
 
 
@@ -133,18 +143,19 @@ def _whereabouts(ws: WorkingSet, each: StorageSet, where: list[Node]) -> tuple[W
 
 
 def _is_lost(node: Node) -> bool:
-    """Whether a node is lost and not fenced yet: what it ran may still run."""
+    """Return whether a node is lost and not fenced yet, so that its resources may still be running."""
     return node.unclean and not node.online
 
 
 def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
-    """Whether a resource may run on a controller that is lost."""
+    """Return whether a resource may still be running on a lost controller."""
     return rsc is not None and any(
         _is_lost(node) and (node.unseen or node in rsc.running_on) for node in controllers(ws)
     )
 
 
 def _worry(ws: WorkingSet, resource: str, name: str) -> str | None:
+    """Return why the resource is degraded on the node `name`: "" if it is healthy, None if that is not known."""
     node = ws.node_by_name.get(name)
     return None if node is None or not node.online else worry_of(ws.cib, resource, node.id)
 
@@ -171,15 +182,20 @@ def _instances(ws: WorkingSet, front: str) -> list[Resource]:
 
 
 def _is_unsure(ws: WorkingSet, front: str, paths: tuple[Path, ...]) -> bool:
-    """Whether clients may reach a volume by a lost controller. The other controller passes everything on to the best one."""
+    """Return whether clients may still reach a volume through a lost controller.
+
+    This is not the case if an online controller has the best path, because the other controller forwards all I/O to
+    that one.
+    """
     return not any(path.is_best for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, front))
 
 
 def _idle(ws: WorkingSet, share: Share) -> list[str]:
-    """What runs on no controller that answers."""
+    """Return the ids of the share's resources that run on no online controller."""
     needed = [(name, ws.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
     return [name for name, rsc in needed if rsc is None or not any(node.online for node in rsc.running_on)]
 
 
 def _unserved(ws: WorkingSet, share: Share) -> tuple[str, ...]:
+    """Return the ids of the share's resources that are known not to be running."""
     return tuple(name for name in _idle(ws, share) if not _may_run(ws, ws.resource_by_id.get(name)))

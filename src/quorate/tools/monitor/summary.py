@@ -1,4 +1,6 @@
-"""The head of a status: stack, DC, quorum, times, counts, options, as values."""
+"""The values for the "Cluster Summary" section of the status: stack, DC, quorum, last change, and node and resource
+counts.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     dc_version: str
     has_quorum: bool
     mixed_version: bool
-    last_change: str  # as written in the CIB
+    last_change: str  # the timestamp as written in the CIB
     change_user: str
     change_client: str
     change_origin: str
@@ -60,13 +62,13 @@ def summarize(status: ClusterStatus) -> Summary:
 
 
 class _Counts(msgspec.Struct):
-    frozen: frozenset[str]
+    frozen: frozenset[str]  # ids of resources blocked by a lost ticket, which are not counted as blocked
     instances: int = 0
     disabled: int = 0
     blocked: int = 0
 
     def add(self, rsc: Resource) -> None:
-        """Primitives, without removed ones that are not active."""
+        """Count the primitives in `rsc`, except orphans that are not active."""
         parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
         if rsc.kind is not ResourceVariant.PRIMITIVE:
             for part in parts:

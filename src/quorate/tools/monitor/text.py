@@ -1,4 +1,4 @@
-"""The status as text, in the layout of Pacemaker 3's crm_mon."""
+"""Render the cluster status as text, in the layout of Pacemaker 3's crm_mon."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ from .summary import summarize
 from .words import Lines, calendar, interval, iso, newest_first, plural, rc_text, settled_later, status_text
 
 BANNER_MARK = "!!"
-EXPLAINED_S = 24 * 3600  # for so long a fencing for a failed resource is shown without being asked for
+EXPLAINED_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
 
 
 def render(status: ClusterStatus) -> str:
-    """Sections in crm_mon's order; banners stand on top of everything."""
+    """Return the status as text: the banners first, then the sections in crm_mon's order."""
     lines = Lines()
     for banner in status.first_lines:
         lines.raw(f"{BANNER_MARK} {banner}")
@@ -164,7 +164,7 @@ def node_state_text(node: Node) -> str:
 
 
 def health_of(ws: WorkingSet, node: Node) -> str:
-    """The worst of the node's health attributes, green when the cluster has no strategy for them."""
+    """Return the worst of the node's health attributes, or "green" if node-health-strategy is "none"."""
     worst = "green"
     if ws.options.node_health_strategy == "none":
         return worst
@@ -355,13 +355,19 @@ def technical_failure(failure: ShownFailure) -> str:
 
 
 def _explains(record: protocol.FenceRecord, now: int) -> bool:
-    """Whether a fencing that is over is still worth a look: something failed there, and whoever is called finds a healthy cluster."""
+    """Return whether a completed fencing is recent and was caused by a failed resource.
+
+    Such a fencing is still worth showing: the operator who is called out would otherwise find only a healthy cluster.
+    """
     return record.ended_at > now - EXPLAINED_S and bool(failed_resource(record.why))
 
 
 def fencing_line(record: protocol.FenceRecord, later: str = "") -> str:
-    """The line of a fencing. `later`: what has settled a failed one since. With the failure that led to it, if there was one, at the end:
-    what stands before it is as in crm_mon."""
+    """Return the status line of a fencing event.
+
+    `later` says what has since resolved a failed fencing. If a resource failure caused the fencing, the cause is
+    appended last, so that the text before it matches crm_mon's.
+    """
     return _fencing_line(record) + later + (f": {record.cause}" if failed_resource(record.why) else "")
 
 
@@ -428,7 +434,9 @@ def _bans(status: ClusterStatus, lines: Lines) -> None:
 
 
 def simple(status: ClusterStatus) -> str:
-    """One line for monitoring systems (crm_mon --simple-status). As in Pacemaker, a node in standby is no warning."""
+    """Return the one-line status for monitoring systems (crm_mon --simple-status). As in Pacemaker, standby is not a
+    warning.
+    """
     ws = status.ws
     is_seen = status.reply is None or ws.cib.find("status/node_state") is not None
     offline = [node.name for node in sorted_nodes(ws) if not node.online and is_seen]

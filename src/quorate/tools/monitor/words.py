@@ -1,4 +1,7 @@
-"""Words, times and nested lists as Pacemaker's tools print them. Source: output of crm_mon and crm_resource (2.1.5 and 3)."""
+"""Format exit codes, times and nested lists as Pacemaker's tools print them.
+
+Source: output of crm_mon and crm_resource (2.1.5 and 3).
+"""
 
 from __future__ import annotations
 
@@ -79,17 +82,19 @@ _STATUS = {
 
 
 def result(rc: int, status: int) -> Sentence:
-    """The result of an operation that has failed: what its agent answered, or what became of it."""
+    """Return a localizable message for a failed operation: the execution status if it is not 0, else the agent's exit
+    code.
+    """
     return say(f"reasons.{_STATUS.get(status, 'unknown') if status else _RC.get(rc, 'unknown')}")
 
 
 def calendar(seconds: float) -> str:
-    """`Sat Nov 21 11:59:11 2026`, local time."""
+    """Format a timestamp in local time, as in `Sat Nov 21 11:59:11 2026`."""
     return time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(in_calendar(seconds)))
 
 
 def iso(seconds: float) -> str:
-    """`2026-11-21 11:59:11Z`, or with the offset of the local zone."""
+    """Format a timestamp as in `2026-11-21 11:59:11Z`, with the local zone's offset in place of `Z` if it is not UTC."""
     local = time.localtime(in_calendar(seconds))
     offset = local.tm_gmtoff
     if offset == 0:
@@ -100,7 +105,7 @@ def iso(seconds: float) -> str:
 
 
 def interval(milliseconds: int) -> str:
-    """`10s`, `1m30s`, `15.001s`, `33ms`."""
+    """Format a duration, as in `10s`, `1m30s`, `15.001s` or `33ms`."""
     if milliseconds <= 0:
         return "0s"
     seconds, rest = divmod(milliseconds, 1000)
@@ -121,24 +126,25 @@ def plural(count: int, word: str) -> str:
     return f"{count} {word}" if count == 1 else f"{count} {word}s"
 
 
-# Nested lists as text: `* item`, two blanks deeper for each level, headed sections with an empty line between.
+# Nested lists as text: `* item`, indented by two spaces per level, in titled sections separated by an empty line.
 
 
 class Lines:
-    """Collects lines: whatever a text holds, it stays one. A section (level 0) is set off from what stands before it."""
+    """A builder for the lines of a nested list. Each text becomes exactly one line, whatever characters it contains."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
         self._level = 0
 
     def section(self, title: str) -> None:
+        """Begin a top-level section, separated from the previous output by an empty line."""
         if self.lines:
             self.lines.append("")
         self.raw(f"{title}:")
         self._level = 1
 
     def heading(self, title: str) -> None:
-        """A section that is not set off by an empty line."""
+        """Begin a top-level section without an empty line before it."""
         self.raw(f"{title}:")
         self._level = 1
 
@@ -152,12 +158,12 @@ class Lines:
         self.lines.append(one_line(text))
 
     def begin(self, title: str) -> None:
-        """A nested list's head."""
+        """Begin a nested list under the item `title`."""
         self.item(title)
         self._level += 1
 
     def deeper(self) -> None:
-        """A nested list without a head."""
+        """Begin a nested list without a title."""
         self._level += 1
 
     def end(self) -> None:
@@ -169,13 +175,18 @@ class Lines:
 
 
 def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.FenceRecord]:
-    """Sort fencing records, the newest first. `records`: oldest first, as the log has them; the times alone do not tell two of one second
-    apart."""
+    """Return the fencing records newest first.
+
+    `records` must be in log order, oldest first, because the timestamps cannot order two records from the same second.
+    """
     return sorted(reversed(list(records)), key=lambda record: -(record.ended_at or record.began_at))
 
 
 def settled_later(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
-    """What has settled a fencing that failed, to stand behind it; "" if nothing has. `records`: the history, newest first."""
+    """Return the suffix that says what later resolved a failed fencing, or "" if nothing has.
+
+    `records` is the fencing history, newest first.
+    """
     if record.state != "failed":
         return ""
     later = [

@@ -1,6 +1,7 @@
-"""The status as XML: the elements of Pacemaker's api-result schema, for crm_mon and crm_resource.
+"""Render the cluster status as XML for crm_mon and crm_resource, using the elements of Pacemaker's api-result schema.
 
-pcs checks the document against this schema and refuses all of it if it has one more attribute. What only quorate knows is in `json`.
+pcs validates the document against this schema and rejects all of it if there is a single extra attribute. Information
+that only quorate has is therefore in the `json` renderer.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ Element = etree._Element
 
 
 def fill(root: Element, status: ClusterStatus) -> None:
-    """Add the sections that are shown to `root` (`crm_mon` or `pacemaker-result`)."""
+    """Add the selected sections to `root` (`crm_mon` or `pacemaker-result`)."""
     shown = status.shown
     if status.reply is not None:
         etree.SubElement(root, "pacemakerd", sys_from="pacemakerd", state="running", last_updated=iso(status.now))
@@ -64,7 +65,8 @@ def fill(root: Element, status: ClusterStatus) -> None:
         _tickets(root, status)
     if shown.has("bans"):
         _bans(root, status)
-    # comments: the schema has no element for them. Last: agents' printf stops at an odd "%"
+    # Banners are XML comments because the schema has no element for them. They come last because agents pass the output
+    # to printf, which stops at a stray "%".
     for banner in status.first_lines:
         root.append(etree.Comment(f" {banner.replace('--', '- -')} "))
 
@@ -171,7 +173,7 @@ def node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
 
 
 def fill_resources(root: Element, status: ClusterStatus) -> Element | None:
-    """The list as it stands; with `by_node` only what the nodes do not show."""
+    """Add the resource list to `root`. With `by_node`, list only what is not already shown under the nodes."""
     shown, ws = status.shown, status.ws
     if shown.by_node and not shown.inactive:
         return None
@@ -189,7 +191,7 @@ def fill_resources(root: Element, status: ClusterStatus) -> Element | None:
             continue
         any_listed = True
         resource_element(holder, rsc, status.resource_names, status.node_names, described=shown.description)
-    if any_listed:  # though the names that were asked for may have left nothing of it
+    if any_listed:  # even if the resource filter has left the list empty
         root.append(holder)
     return holder
 
@@ -208,8 +210,15 @@ def resource_element(
     *,
     described: bool = False,
 ) -> None:
-    """Add the element of a resource to `parent`. `only`, `nodes`: the names that were asked for; what runs, and on none of the nodes, is
-    left out of a clone or bundle. `described`: with the text that the configuration has about it."""
+    """Add the element of a resource to `parent`.
+
+    `only` holds the resource names to show, or None for all.
+
+    `nodes` holds the node names to show, or None for all. Clone instances and bundle replicas that run only on other
+    nodes are left out.
+
+    `described` adds the description from the configuration.
+    """
     if not _passes(rsc, only):
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:
@@ -243,11 +252,16 @@ def resource_element(
         if rsc.kind is ResourceVariant.GROUP:
             resource_element(element, child, inner, nodes, described=described)
         elif _passes(child, inner) and (not is_active(child, wholly=False) or runs_on_any(child, nodes)):
-            resource_element(element, child, None, nodes, described=described)  # an instance is shown whole
+            # an instance is shown with all its parts
+            resource_element(element, child, None, nodes, described=described)
 
 
 def _set_managed(element: Element, rsc: Resource) -> None:
-    """`maintenance` came with schema 2.28, where it may be left out: older programs get the document that they know."""
+    """Set the `managed` and `maintenance` attributes.
+
+    Schema 2.28 added `maintenance` as optional. It is left out when possible, so that older programs get a document
+    that they know.
+    """
     if rsc.maintenance and knows(MAINTENANCE, by_default=True):
         element.set("maintenance", "true")
     element.set("managed", _bool(rsc.managed))
@@ -410,14 +424,15 @@ def fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
         origin=record.origin,
         status=record.state,
     )
-    # The schema, with which pcs checks the document, has one place for both: why it failed, and the failure that led to it.
+    # The schema that pcs validates against has only one attribute for both texts: why the fencing failed, and the
+    # resource failure that caused it.
     texts = [record.reason] * (record.state == "failed") + [record.cause] * bool(failed_resource(record.why))
     if any(texts):
         element.set("exit-reason", "; ".join(filter(None, texts)))
     if record.executor:
         element.set("delegate", record.executor)
     if record.state == "pending":
-        element.set("extended-status", "pending")  # the agent of the DLM looks for it
+        element.set("extended-status", "pending")  # the DLM resource agent looks for this
     else:
         element.set("completed", iso(record.ended_at))
     return element

@@ -1,8 +1,10 @@
-"""The commands by name, and how any of them is run: `execute(call)` gives the exit code, whatever happens inside.
+"""Dispatch the Pacemaker-compatible commands by name. `execute(call)` runs one and turns its errors into an exit code.
 
-A command is a module in this package with `main(call) -> int`, and a name in `invocation.COMMANDS`. Modules are imported when first
-needed; `tools/preloaded` imports those that are called all the time. The shell and reports run commands too. They lie below
-this package, so they are given `execute`.
+A command is a module in this package that has `main(call) -> int` and is listed in `invocation.COMMANDS`. Modules are
+imported on first use; `tools/preloaded` imports the most frequently used ones in advance. The crm shell and the reports
+also run commands. They are in a lower layer than this package, so `execute` is passed to them.
+
+The predicates here tell the tool server, the resident process that runs commands for clients, where a call has to run.
 """
 
 from __future__ import annotations
@@ -28,23 +30,26 @@ LONG_RUNNING = (
 )
 
 
-_WITH_FILES = ("profile", "save-input", "save-output", "save-graph", "save-dotfile", "in-place")  # of crm_simulate
+# crm_simulate options that use files
+_WITH_FILES = ("profile", "save-input", "save-output", "save-graph", "save-dotfile", "in-place")
 
-# Corosync's own commands with these options show what changes until they are ended.
+# With these short options, the Corosync commands keep printing changes until they are interrupted.
 WATCHING = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
 
 
 def module_of(name: str) -> ModuleType:
-    """The module of one of the COMMANDS or DAEMONS."""
+    """Import and return the module that implements one of the COMMANDS or DAEMONS."""
     return importlib.import_module(f"{__name__}.{'pacemaker_daemon' if name in DAEMONS else name.replace('-', '_')}")
 
 
 def execute(call: Invocation) -> int:
-    """Run one command to its end. User mistakes and faults of the cluster become one sentence and Pacemaker's code."""
+    """Run one command to completion. User errors and cluster failures become a one-line message and Pacemaker's exit
+    code.
+    """
     code = _execute(call)
     if (
         call.name != "crm" and (code or call.stdin_is_tty) and (told := in_arguments(call.args))
-    ):  # the shell reads them as spaces
+    ):  # the crm shell treats such invisible characters as spaces
         call.error(f"{call.name}: {told}")
     return code
 
@@ -75,34 +80,39 @@ def _execute(call: Invocation) -> int:
 
 
 def is_local(name: str, args: list[str], stdout_tty: bool) -> bool:
-    """Calls that only the caller's own process can run: they own its screen, or start an editor or a shell."""
-    if name in ("crm_shadow", "iso8601"):  # iso8601 shows the caller's own zone
+    """Return whether a call must run in the caller's own process, for example because it controls the terminal or
+    starts an editor or shell.
+    """
+    if name in ("crm_shadow", "iso8601"):  # iso8601 uses the caller's time zone
         return True
     if name == "crm":
-        asks = stdout_tty and "standby" in args  # at a terminal, where it costs a service
+        # at a terminal, standby asks for confirmation if it would stop a service
+        asks = stdout_tty and "standby" in args
         return asks or bool(module_of(name).needs_caller(args))
     if name == "crm_standby":
         return stdout_tty and _any_option(args, ("update", "attr-value"), "v")
-    if name == "crm_simulate":  # all but the question about the cluster itself has to do with files of the caller
+    if name == "crm_simulate":  # everything except a query of the live cluster uses the caller's files
         return not is_long(name, args)
     if WATCHING.get(name) and _any_option(args, (), WATCHING[name]):
         return True
     if name == "crm_mon":
         return not _ends_by_itself(args) or _any_option(args, ("daemonize",), "d")
-    if name == "crm_resource":  # what may take long ends when its caller does
+    if name == "crm_resource":  # a long-running operation must stop when its caller does
         return _any_option(args, LONG_RUNNING, "")
     return False
 
 
 def writes_file(name: str, args: list[str]) -> bool:
-    """Whether a call may write a file, whose rights follow from the caller's umask."""
+    """Return whether a call may write a file, whose permissions depend on the caller's umask."""
     if name == "crm":
         return "save" in args
     return _any_option(args, ("output-to", "as-html", "save-xml"), {"crm_mon": "h", "crm_verify": "S"}.get(name, ""))
 
 
 def is_long(name: str, args: list[str]) -> bool:
-    """Seconds of computing, perhaps: in a process of its own, so that it holds up nobody."""
+    """Return whether a call may compute for seconds. Such a call gets its own process, so that it does not block
+    others.
+    """
     if name == "cibadmin" and _any_option(args, ("xpath",), "A"):
         return bool(module_of(name).searches_long(args))
     return (

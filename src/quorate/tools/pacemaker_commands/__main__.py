@@ -19,9 +19,9 @@ def main() -> int:
         print("usage: python -Pm quorate.tools.pacemaker_commands COMMAND [ARGUMENT...]", file=sys.stderr)
         return 64
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-    os.umask(os.umask(0o077) | 0o022)  # nobody but the owner writes to what is created
+    os.umask(os.umask(0o077) | 0o022)  # only the owner may write to the files that are created
     for number in ENDING:
-        if signal.getsignal(number) is signal.SIG_DFL:  # not under nohup
+        if signal.getsignal(number) is signal.SIG_DFL:  # keep ignoring SIGHUP under nohup
             signal.signal(number, _end)
     speak(sys.stdout, sys.stderr)
     try:
@@ -35,7 +35,7 @@ def main() -> int:
 
 
 def _end(number: int, _frame: object) -> None:
-    """End the process on a signal, by an exception, so that what stands in the cluster for the time of the call is taken back."""
+    """Exit by raising SystemExit, so that the command can undo the temporary changes it has made in the cluster."""
     for each in ENDING:
         signal.signal(each, signal.SIG_IGN)
     raise SystemExit(128 + number)

@@ -82,7 +82,8 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         if kind == "refresh" or kind == "update-delay":
             if not backend.live:
                 raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
-            backend.status(cib=False)  # the log is the only store; a cluster must be there all the same
+            # nothing to flush, since values live only in the replicated log; just require a cluster
+            backend.status(cib=False)
             return 0
         if not name and kind != "delete":
             attributes.set_value(backend, Selection(section="status", node=node, pattern=pattern), value)

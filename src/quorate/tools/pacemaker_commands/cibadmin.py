@@ -1,4 +1,4 @@
-"""cibadmin: query and edit the configuration."""
+"""cibadmin: query and edit the CIB, with the options and output of Pacemaker's command."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, 
 from .output import Output, run_with_output
 from .times import check_times
 
-# What `cibadmin --show-access` prints: the configuration, marked with what a user may read and write.
-# A mark stands where the access changes; what stands inside an element has the element's.
+# Rendering for `cibadmin --show-access`: the configuration, annotated with what a user may read and write. An
+# annotation appears where the access changes; the content of an element inherits the element's access.
 
 
 FORMS = ("auto", "color", "text", "namespace")
@@ -38,7 +38,9 @@ _SPACE = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
 def _access_text(top: etree._Element, permissions: Permissions, form: str) -> str:
-    """The CIB as a text that shows a user's access to each part. `form`: color, text or namespace."""
+    """Format the subtree `top` with annotations that show a user's access to each part. `form` is color, text or
+    namespace.
+    """
     if form == "namespace":
         marked = _in_namespaces(top, permissions, "")
         text: str = etree.tostring(marked, encoding="unicode", pretty_print=True)
@@ -52,7 +54,9 @@ def _access(element: etree._Element, permissions: Permissions) -> str:
 
 
 def _tags(element: etree._Element) -> tuple[str, str]:
-    """The element's first and last line; the last is empty where it has no children. Comments have one line too."""
+    """Return the opening and closing line of an element. The closing line is empty for a comment or an element without
+    children.
+    """
     if not isinstance(element.tag, str):
         return etree.tostring(element, encoding="unicode", with_tail=False), ""
     alone = etree.Element(element.tag, dict(attributes_of(element)))
@@ -201,7 +205,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
 
 
 def searches_long(args: list[str]) -> bool:
-    """Whether the search of such a call may take long."""
+    """Return whether these arguments contain an XPath that may be slow to evaluate."""
     try:
         xpath = TABLE.parse(args).get("xpath")
     except CommandFailed:
@@ -210,7 +214,7 @@ def searches_long(args: list[str]) -> bool:
 
 
 def _told(output: Output, parsed: Parsed, kind: str) -> int:
-    """Run the command. With `--output-as=xml`, what the command prints is one text in the document."""
+    """Run the command. With `--output-as=xml`, wrap everything it prints in a single <output> element."""
     if not output.xml:
         return _run(output.call, parsed, kind)
     text = io.StringIO()
@@ -246,8 +250,11 @@ def _prefix(backend: Backend, kind: str) -> str:
 
 
 def _input(call: Invocation, parsed: Parsed) -> bytes | None:
-    """The XML given, checked to be XML: of a file before a text, and that before standard input. CommandFailed(78) names where it came
-    from."""
+    """Return the input XML after checking that it is well-formed, or None if there is none.
+
+    --xml-file takes precedence over --xml-text, and --xml-text over --xml-pipe. Bad input causes CommandFailed(78),
+    which names its source.
+    """
     if (name := parsed.get("xml-file")) is not None:
         source = name
         try:
@@ -273,7 +280,7 @@ def _digest(call: Invocation, kind: str, xml: bytes | None) -> int:
     if xml is None:
         raise CommandFailed(Exit.USAGE, "Please supply XML to process with -X, -x or -p")
     if kind == "md5-sum":
-        call.err.write("Digest: ")  # beside it, for people; scripts read the digest alone
+        call.err.write("Digest: ")  # the label goes to stderr, so that scripts read only the digest
         call.print(cib.disk_digest(xml))
     else:
         feature_set, digest = cib.versioned_digest(xml)
@@ -300,7 +307,7 @@ def _query(call: Invocation, parsed: Parsed, backend: Backend) -> int:
 
 
 def _explained(backend: Backend, kind: str, failure: CommandFailed) -> str:
-    """The C library's word, as scripts expect it, and what more is known."""
+    """Format a failure as the C library's error text, which scripts expect, followed by any details."""
     word = errno_text(failure.code)
     detail = failure.message
     for known in (word, "File exists", "No such device or address"):
@@ -310,7 +317,7 @@ def _explained(backend: Backend, kind: str, failure: CommandFailed) -> str:
 
 
 def _show_access(call: Invocation, parsed: Parsed, backend: Backend) -> int:
-    """The configuration, marked with what the user of --user may do."""
+    """Print the configuration, annotated with the access that the user named by --user has."""
     user, form = parsed.text("user"), parsed.text("show-access") or "auto"
     if form not in FORMS:
         raise CommandFailed(Exit.USAGE, f"--show-access={form}: choose one of {', '.join(FORMS)}")

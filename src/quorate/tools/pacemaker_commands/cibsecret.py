@@ -1,8 +1,10 @@
-"""cibsecret: values of resource parameters that do not stand in the CIB.
+"""cibsecret: keep the values of sensitive resource parameters out of the CIB.
 
-The CIB has `lrm://` in their place; the values lie in a file on each node that only root reads (`model/secrets`), and get
-there over the cluster's own channel. An order that keeps them safe: the value is on every node that is up before the CIB
-says that it is one, and it is taken away after the CIB has the plain value again.
+The CIB holds the placeholder `lrm://`. The real values are stored on each node in a file that only root can read
+(`model/secrets`), and are distributed over the cluster's own channel.
+
+The order of the steps ensures that no value is lost. A value reaches every online node before the CIB marks it as a
+secret, and it is deleted from the nodes only after the CIB holds the plain value again.
 """
 
 from __future__ import annotations
@@ -77,7 +79,7 @@ def _typed(data: bytes) -> str:
 
 
 class _Session:
-    """One parameter of one resource."""
+    """The cibsecret operations on one parameter of one resource."""
 
     def __init__(self, call: Invocation, resource: str, parameter: str, without_cib: bool) -> None:
         self.call = call
@@ -94,7 +96,9 @@ class _Session:
             self.backend.close()
 
     def _in_cib(self) -> str | None:
-        """What stands there now. CommandFailed(105) when there is no such resource."""
+        """Return the parameter's current value in the CIB, or None if it is unset. An unknown resource causes
+        CommandFailed(105).
+        """
         assert self.backend is not None
         found = self.backend.cib().configuration.xpath(
             "resources//*[self::primitive or self::template][@id=$id]", id=self.resource
@@ -109,7 +113,9 @@ class _Session:
         parameters.set_parameter(self.backend, self.resource, self.parameter, value, kind=resources.INSTANCE)
 
     def local(self) -> str:
-        """The value that this node has, checked. CommandFailed(105) when there is none, (104) when it is damaged."""
+        """Return the verified value stored on this node. A missing value causes CommandFailed(105), a corrupt one
+        CommandFailed(104).
+        """
         node = _this_node(self.call)
         answer = _ask(self.call, courier.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)).answers[
             node
@@ -119,6 +125,7 @@ class _Session:
         return decode_msgpack(answer.data, str)
 
     def spread(self, value: str | None) -> int:
+        """Store the value on all online nodes, or delete it there if it is None."""
         secret = Secret(resource=self.resource, parameter=self.parameter, value=value, changed_at=0)
         if (problem := problem_of(secret)) is not None:
             raise CommandFailed(Exit.DATAERR, in_words(problem))
@@ -173,12 +180,12 @@ def _sync(call: Invocation) -> int:
     mine = decode_msgpack(answer.data, list[Secret])
     of_resources = [
         secret for secret in mine if ":" not in secret.resource
-    ]  # the cluster's own have a rule of their own
+    ]  # the cluster's own secrets follow a separate rule
     return _spread(call, of_resources)
 
 
 def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
-    """Ask nodes for some work. Without a cluster, the exit code is that of Pacemaker's cibsecret."""
+    """Send a request to `nodes`. If no cluster is running, fail with the exit code that Pacemaker's cibsecret uses."""
     try:
         return ask_peers(call.environ, work, nodes)
     except CommandFailed as failure:
@@ -188,12 +195,12 @@ def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) ->
 
 
 def _this_node(call: Invocation) -> str:
-    """A question to nobody tells who would ask."""
+    """Return the local node's name. A request to no nodes is enough, because the reply names the sender."""
     return _ask(call, courier.AllSecrets(), ()).node
 
 
 def _spread(call: Invocation, secrets: list[Secret]) -> int:
-    """Send secrets to all nodes that are up. A node that is not up is named, and gets them later."""
+    """Send secrets to all online nodes, and print a notice for each offline node, which receives them later."""
     away: set[str] = set()
     failed: dict[str, str] = {}
     for outcome in keep_secrets(call.environ, secrets, lambda _, work, nodes: _ask(call, work, nodes)):

@@ -1,4 +1,8 @@
-"""corosync-cmapctl for the embedded engine, reading only, in the shape of corosync 3.1.7; see `group_facts` for who answers."""
+"""Emulate the read-only part of `corosync-cmapctl` for quorate's embedded engine, in the output format of Corosync
+3.1.7.
+
+If the cluster uses Corosync, the real command runs instead; see `group_facts`.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +80,7 @@ def _get(call: Invocation, found: dict[str, tuple[str, str]], names: list[str], 
 
 
 def _list(call: Invocation, found: dict[str, tuple[str, str]], prefixes: list[str]) -> int:
-    """Exit code 1 when a prefix has no key, as the real command."""
+    """Print the keys that start with each prefix. Return 1 if a prefix matches no key, as the real command does."""
     code = 0
     for prefix in prefixes or [""]:
         names = sorted(name for name in found if name.startswith(prefix))

@@ -1,4 +1,7 @@
-"""corosync-quorumtool for the embedded engine, in the shape of corosync 3.1.7; see `group_facts` for who answers."""
+"""Emulate `corosync-quorumtool` for quorate's embedded engine, in the output format of Corosync 3.1.7.
+
+If the cluster uses Corosync, the real command runs instead; see `group_facts`.
+"""
 
 from __future__ import annotations
 

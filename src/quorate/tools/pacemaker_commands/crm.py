@@ -1,4 +1,4 @@
-"""crm: the shell of the cluster. What it does is in `tools/shell`; here is only how it is started."""
+"""crm: the entry point of the cluster shell. The shell itself is implemented in `tools/shell`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from ..shell import main as shell
 from ..shell.levels import full_name, is_level, top_levels
 from . import execute
 
-# commands that ask or start an editor: only the caller's own process has the terminal
+# These commands prompt or start an editor, so they need the terminal, which only the caller's own process has.
 _ASKING = ("edit", "erase", "fence", "clearstate", "restart")
 _ASKING_LEVELS = ("cluster", "corosync", "report", "history")
 
@@ -17,7 +17,7 @@ def main(call: Invocation) -> int:
 
 
 def needs_caller(args: list[str]) -> bool:
-    """Interactive calls, those that ask, and those that wait belong into the caller's own process."""
+    """Return whether a call must run in the caller's own process, because it is interactive, prompts or waits."""
     try:
         line = shell.parse_line(args)
     except shell.UsageError:

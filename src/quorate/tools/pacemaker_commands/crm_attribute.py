@@ -91,7 +91,7 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     if (listed := parsed.get("list-options")) is not None:
         if listed != "cluster":
             raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{listed}'. Allowed values: cluster")
-        from . import option_lists  # agents' calls need no tables
+        from . import option_lists  # imported late, so that calls from agents do not load the option tables
 
         return option_lists.show(output, listed, everything="all" in parsed)
     selection = _selection(call, parsed)
@@ -120,10 +120,15 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
-    """Warn of an odd name or value of a cluster option. Scripts may set any value, as with Pacemaker; what it counts as is said at once.
-    Other programs have sets of their own."""
+    """Warn about a suspicious name or value of a cluster option.
+
+    As with Pacemaker, a script may set any value; the warning says immediately how it will be interpreted. Unknown
+    names in other property sets are not checked, because other programs keep their own sets.
+    """
     from quorate.model.cib.nvpairs import BOOTSTRAP
-    from quorate.model.options import CLUSTER, check_cluster_option  # the tables are not needed by the agents' calls
+
+    # imported late: calls from agents do not need it
+    from quorate.model.options import CLUSTER, check_cluster_option
     from quorate.model.options.lookup import half_read_value, overruled_options
     from quorate.model.reports import Severity
     from quorate.model.words import in_words

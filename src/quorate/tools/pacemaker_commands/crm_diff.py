@@ -1,4 +1,4 @@
-"""crm_diff: the difference of two configurations as a patch set, and a patch applied to a configuration."""
+"""crm_diff: compute the patchset between two configurations, or apply a patchset to a configuration."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
         return _patch(call, original, _bytes(call, parsed, "patch"), versioned="cib" in parsed)
     new = _read(call, parsed, "new", "Could not parse the second XML fragment")
     bare = "no-version" in parsed
-    if bare:  # what differs but for the versions
+    if bare:  # make the versions equal, so that they do not count as a difference
         for name in ("admin_epoch", "epoch", "num_updates"):
             if (value := original.root.get(name)) is not None:
                 new.root.set(name, value)
@@ -66,7 +66,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
     if bare and (version := found.find("version")) is not None:
         found.remove(version)
     call.out.write(serialize(found))
-    return Exit.ERROR  # as diff: there is a difference
+    return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 
 
 def _bytes(call: Invocation, parsed: Parsed, option: str) -> bytes:

@@ -1,7 +1,8 @@
-"""crm_error: what an exit code or error number means.
+"""crm_error: print the name and description of an exit code or error number.
 
-There are three kinds of numbers. Exit codes (`--exit`) are those of the commands. Return codes (`--rc`) are those of Pacemaker's C
-functions: the system's error numbers, and negative ones of its own. The older functions have numbers from 201 for the latter.
+There are three kinds of numbers. Exit codes (`--exit`) are returned by commands. Return codes (`--rc`) are returned by
+Pacemaker's C functions: they are either errno values or Pacemaker's own negative codes. Legacy return codes (the
+default) number Pacemaker's own errors from 201 instead.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ def _codes(words: list[str]) -> list[int]:
     return found
 
 
-# Name (without its prefix) and description of -1001, -1002 ...
+# The name (without its prefix) and description of the return codes -1001, -1002, and so on.
 _OWN = (
     ("error", "Error"),
     ("unknown_format", "Unknown output format"),
@@ -108,7 +109,7 @@ _OWN = (
     ("cs_internal", "Internal corosync error"),
     ("digest_mismatch", "Digest does not match expected value"),
 )
-# The older numbers by the names above; there is no 211.
+# The legacy codes, mapped to the names above. There is no code 211.
 _OLDER = {
     202: "no_quorum",
     203: "schema_validation",
@@ -126,7 +127,7 @@ _OLDER = {
     216: "bad_nvpair",
     217: "unknown_format",
 }
-# Error numbers of the system that Pacemaker has no name for; its list leaves them out.
+# The errno values for which Pacemaker has no name, and which it omits from its list.
 _NAMELESS = frozenset(
     {
         "ELNRNG",
@@ -173,5 +174,7 @@ _KINDS: dict[str, tuple[_Meanings, Callable[[int], tuple[str, str]]]] = {
 
 
 def _older_meaning(code: int) -> tuple[str, str]:
-    """The older functions return their numbers with a minus."""
+    """Return the name and description of a legacy code, given as a positive number. The legacy functions return it
+    negated.
+    """
     return _KINDS[""][0].get(code) or ("Unknown", os.strerror(code))

@@ -1,4 +1,4 @@
-"""crm_failcount: how often a resource failed on a node; forgetting it."""
+"""crm_failcount: query or clear the fail count of a resource on a node."""
 
 from __future__ import annotations
 

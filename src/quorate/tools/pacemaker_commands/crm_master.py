@@ -1,4 +1,7 @@
-"""crm_master: a resource's promotion score, in the words of old agents. crm_attribute with another default lifetime."""
+"""crm_master: the legacy command with which older agents manage a resource's promotion score.
+
+It is a wrapper around crm_attribute, with a different default lifetime.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""crm_mon: the status of the cluster, once or again and again."""
+"""crm_mon: show the status of the cluster, once or with periodic refresh."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
 from .output import Redirected, finish_result, new_result, serialize
 from .times import check_times
 
-# Which lines of a status have which colour: red is what does not work, yellow what people have switched off or what is under way.
+# Colours of the status lines: red marks failures; yellow marks what an operator has disabled and what is in progress.
 
 
-_STATE = r"\t\(\S+\):\t "  # of a single resource, behind its agent
-_PLACES = r"(?: \([^)]*\))?: \[.*"  # of a clone: the nodes behind a state
+_STATE = r"\t\(\S+\):\t "  # precedes the state of a single resource, after its agent
+_PLACES = r"(?: \([^)]*\))?: \[.*"  # the nodes that follow a state of a clone
 
 _COLOUR_RULES = (
     rule(r"^!! .*", ALARM),
@@ -175,7 +175,9 @@ def _run(call: Invocation, parsed: Parsed) -> int:
 
 
 def _format(parsed: Parsed) -> str:
-    """console, text, xml (pacemaker-result), old-xml (crm_mon), json, html or simple."""
+    """Return the output format: console, text, xml (root <pacemaker-result>), old-xml (root <crm_mon>), json, html or
+    simple.
+    """
     if "simple-status" in parsed:
         return "simple"
     if "as-xml" in parsed:
@@ -191,6 +193,7 @@ def _format(parsed: Parsed) -> str:
 
 
 def _shown(parsed: Parsed, shape: str) -> ShownParts:
+    """Return the parts of the status that the options select for display."""
     rich = shape in ("xml", "old-xml", "json")
     default = XML_DEFAULT if rich else TEXT_DEFAULT
     shown = ShownParts(sections=set(default), inactive=rich, timing=rich, fence_level=3 if rich else 1)
@@ -239,7 +242,7 @@ def _fence_level(value: str) -> int:
 
 
 def _look(call: Invocation, shown: ShownParts) -> ClusterStatus:
-    """One consistent look at the cluster or the offline CIB."""
+    """Return a consistent snapshot of the status of the cluster or the offline CIB."""
     with closing(open_backend(call)) as backend:
         if not backend.live:
             return build(backend.cib().root, call.now(), shown=shown)
@@ -295,7 +298,10 @@ def _once(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> in
 
 
 def _unreachable(call: Invocation, shape: str, failure: CommandFailed) -> int:
-    """Report that the cluster cannot be reached. The XML formats still give a document, and monitoring systems their line."""
+    """Report that the cluster cannot be reached.
+
+    The xml format still gets a result document, and the simple format the status line that monitoring systems expect.
+    """
     if shape == "xml":
         root = new_result(call)
         call.out.write(finish_result(root, failure.code, (f"{call.name}: {failure.message}",)))
@@ -315,12 +321,14 @@ def _interval_ms(parsed: Parsed) -> int:
 
 
 def _replace(path: str, text: str) -> None:
-    """A reader sees the old page or the new one, never half of it."""
+    """Replace a file atomically, so that a reader never sees a partial page."""
     atomic_file.write(Path(path), text.encode(errors="surrogateescape"), 0o666, durable=False, is_masked=True)
 
 
 def _go_to_background(call: Invocation, parsed: Parsed) -> None:
-    """Become a daemon. Returns in a process of its own that holds nothing of the caller; the caller's process ends here."""
+    """Fork into the background. The parent exits; the child returns in a new session, with its standard streams on
+    /dev/null.
+    """
     if not (parsed.get("output-to") or parsed.get("as-html")):
         raise CommandFailed(Exit.USAGE, "--daemonize requires at least one of --output-to and --external-agent")
     if os.fork():
@@ -339,7 +347,7 @@ def _painted(call: Invocation, output: str, shape: str) -> str:
 
 
 def _again(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> int:
-    """Refresh until interrupted, or until somebody presses q at the terminal."""
+    """Refresh the status until the command is interrupted or the user presses q."""
     seconds = _interval_ms(parsed) / 1000
     to_file = parsed.get("output-to") or parsed.get("as-html")
 
@@ -364,7 +372,7 @@ def _again(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> i
 
 
 def _at_terminal(page: Callable[[], str], shown: ShownParts, seconds: float) -> int:
-    from ..monitor.screen import GONE, Screen  # no other command needs the terminal's modules
+    from ..monitor.screen import GONE, Screen  # imported late: no other command needs the terminal modules
 
     is_helping = False
     with Screen() as screen:

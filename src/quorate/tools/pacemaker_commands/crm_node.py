@@ -1,4 +1,4 @@
-"""crm_node: names, ids and membership as the cluster knows them."""
+"""crm_node: show node names, ids, membership and quorum, or remove a stopped node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
 from .output import Output, run_with_output
 
-API_VERSION = "2.32"  # of the output schema: the first that knows this command
+API_VERSION = "2.32"  # the first version of the XML output schema that covers this command
 _COMMAND, _MORE = "Commands", "Additional Options"
 TABLE = OptionTable(
     "crm_node",
@@ -77,7 +77,7 @@ def _refused(output: Output, text: str, code: int) -> int:
 
 
 def _name_for_agents(call: Invocation) -> str | None:
-    """The name of the node in an agent's environment. An agent is told where it runs; no question to the cluster is needed."""
+    """Return the node name from a resource agent's environment, if it is set. This avoids a query to the cluster."""
     return call.environ.get("OCF_RESKEY_CRM_meta_on_node") or call.environ.get("OCF_RESKEY_CRM_meta_physical_host")
 
 
@@ -105,7 +105,7 @@ def _run(call: Invocation, parsed: Parsed, output: Output, backend: Backend, kin
             return _refused(output, failure.message, failure.code)
     else:
         nodes.remove(backend, value, forced="force" in parsed)
-        if any(member.name == value for member in nodes.members(backend)):  # not so for a remote node
+        if any(member.name == value for member in nodes.members(backend)):  # a remote node is never a member
             call.error(f"{value} still has its vote; to take it out for good: quorate node remove {value}")
     return 0
 
@@ -119,7 +119,7 @@ def _name(output: Output, name: str) -> int:
 
 
 def _members(output: Output, members: list[nodes.MemberEntry], *, partition: bool) -> int:
-    """All, or those of this partition."""
+    """Print all known nodes or, if `partition` is set, only the members of this partition."""
     chosen = [each for each in members if each.state == "member" or not partition]
     if output.xml:
         holder = output.element("nodes")

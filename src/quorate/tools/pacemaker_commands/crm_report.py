@@ -1,7 +1,8 @@
-"""crm_report: everything that is needed to look into a problem, of all nodes, in one archive.
+"""crm_report: collect diagnostic data from all nodes into one archive.
 
-The nodes collect for themselves and send it over the cluster's own channel; a node that is not up is named in the report.
-Without a running cluster it is what this node has. Values that look like secrets are masked where they are collected.
+Each node collects its own data and sends it over the cluster's own channel. An offline node is listed as missing in the
+report. If the cluster is not running, the report contains only this node's data. Values that look like secrets are
+masked on the node that collects them.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ from ..report.material import MASKED_NAMES, masked_names, timeline
 from ..when import parse_time
 from . import execute
 
-# A report as files: what each node sent, all logs in one time line, what stands out, and where to look first.
+# The files of a report: each node's data, all logs merged by time, an analysis of notable lines, and a guide to the
+# contents.
 
 
 FINDINGS_MAX = 2000
@@ -48,7 +50,10 @@ def assemble(
     made_on: str,
     patterns: Sequence[str] = (),
 ) -> Files:
-    """Name -> content of the whole report. `problems`: nodes that sent nothing, and why."""
+    """Return the files of the whole report, as a mapping from name to content.
+
+    `problems` maps each node that sent nothing to the reason.
+    """
     files: Files = {f"{node}/{name}": data for node, parts in nodes.items() for name, data in parts.items()}
     for node, problem in problems.items():
         files[f"{node}/MISSING.txt"] = f"{node} sent nothing: {problem}\n".encode()
@@ -72,7 +77,7 @@ def assemble(
 
 
 def masked(nodes: Mapping[str, Mapping[str, bytes]]) -> str:
-    """What was left out on all nodes together, in one sentence: names and how often, never values."""
+    """Summarize in one line which names were masked on all nodes, and how often. The values are never included."""
     found: Counter[str] = Counter()
     silent = []
     for node, parts in sorted(nodes.items()):
@@ -109,7 +114,7 @@ def _when(at: int) -> str:
 
 
 def _write_directory(path: str, files: Files) -> None:
-    """Write the files into a new directory. Raises OSError (FileExistsError when there is such a directory)."""
+    """Write the files into a new directory. Raises OSError (FileExistsError if the directory exists)."""
     os.mkdir(path, 0o700)
     for name, data in sorted(files.items()):
         place = os.path.join(path, name)
@@ -119,7 +124,7 @@ def _write_directory(path: str, files: Files) -> None:
 
 
 def write_archive(path: str, files: Files, at: int) -> None:
-    """`path` ends in .tar.bz2; for its owner only. Raises OSError."""
+    """Write the files to a new archive that only its owner can read. `path` must end in .tar.bz2. Raises OSError."""
     top = os.path.basename(path).removesuffix(".tar.bz2")
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w:bz2") as archive:
@@ -200,6 +205,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
     return 0
 
 
+# The parts of a report that are still collected with -M (no node logs).
 _WITHOUT_LOGS = (
     "changes",
     "cib",
@@ -218,7 +224,9 @@ _WITHOUT_LOGS = (
 
 
 def _destination(call: Invocation, parsed: Parsed, now: float) -> str:
-    """A new file or directory, known before anything is collected. Raises CommandFailed(73)."""
+    """Return the path of the report, which must not exist yet. This is checked before anything is collected. Raises
+    CommandFailed(73).
+    """
     name = parsed.get("dest") or (parsed.words[0] if parsed.words else "")
     if not name or os.path.isdir(call.path(name)):
         name = os.path.join(name, time.strftime("quorate-%Y-%m-%d-%H%M%S", time.localtime(now)))
@@ -235,7 +243,10 @@ def _destination(call: Invocation, parsed: Parsed, now: float) -> str:
 def _gather(
     call: Invocation, parsed: Parsed, asked: courier.Collect
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str], str]:
-    """What the nodes sent, what is missing and why, and the name of this node."""
+    """Collect the data of the selected nodes.
+
+    Return the files of each node, the reason for each missing node, and the name of the local node.
+    """
     wanted = tuple(name for text in parsed.all("nodes") for name in text.split()) or None
     if "single-node" in parsed or "sos-mode" in parsed:
         return *_alone(call, asked), _own_name(call)

@@ -1,4 +1,8 @@
-"""crm_resource: look at resources, move them, change their parameters, clean up after them."""
+"""crm_resource: query, move and restart resources, change their parameters, and clean up their history.
+
+This module validates the arguments and dispatches to a handler. The option table is in `resource_request`, and most
+handlers are in `resource_lists`, `resource_changes` and `resource_agents`.
+"""
 
 from __future__ import annotations
 
@@ -49,10 +53,11 @@ _NO_RESOURCE = frozenset(
         "validate",
     }
 )
-_TAKES_WORDS = frozenset({"digests", *TASKS})  # NAME=VALUE
-_AGENT = ("class", "provider", "agent")  # a resource that is described on the command line
+_TAKES_WORDS = frozenset({"digests", *TASKS})  # operations that accept NAME=VALUE arguments
+_AGENT = ("class", "provider", "agent")  # options that describe a resource on the command line
 WAIT_MS = 3_600_000
-# Spellings of old articles that Pacemaker rejects today; they work, and today's is named.
+# Option spellings from old articles, which current Pacemaker rejects. They work here, with a note that gives the
+# current spelling.
 _OLD = {
     "--un-move": "--clear",
     "--unmove": "--clear",
@@ -205,20 +210,24 @@ def _wait(context: Context) -> int:
 
 
 def _restart(context: Context) -> int:
-    """Stop it by its target role, wait for it, put the role back as it was, wait. Of a clone one node's instance: by a ban."""
+    """Restart a resource: set its target-role to Stopped, wait until it stops, restore the role, and wait until it runs
+    again.
+
+    The instance of a clone on one node is restarted with a temporary ban instead.
+    """
     ws = context.look_where()
     rsc = resources.require_whole(ws, context.name)
     where = [node.name for node in nodes_of(rsc)]
     if not where or (context.node is not None and context.node not in where):
         place = f"on {context.node}" if context.node is not None else "anywhere"
         raise CommandFailed(Exit.NOSUCH, f"{context.name} is not running {place} and so cannot be restarted")
-    if not context.backend.live:  # nothing is changed that would be taken back only later
+    if not context.backend.live:  # refuse now, before making a change that would have to be undone
         raise CommandFailed(Exit.DISCONNECT, "A restart needs a running cluster; CIB_file or CIB_shadow is set")
     if context.node is not None and rsc.top.kind is ResourceVariant.CLONE:
         return _restart_on_node(context, ws, rsc.top, context.node)
     name = rsc.id if rsc.parent is None or not rsc.history_id else rsc.history_id
     changes = parameters.set_for_a_while(context.backend, name, "target-role", "Stopped")
-    if not changes:  # by another restart, perhaps: put back after that one has ended, it would stay
+    if not changes:  # perhaps another restart set it; restoring it after that restart would leave it Stopped
         told = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
         raise CommandFailed(Exit.UNSAFE, told)
     if "quiet" not in context.parsed and not context.output.xml:

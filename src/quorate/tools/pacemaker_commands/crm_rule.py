@@ -1,4 +1,4 @@
-"""crm_rule: whether a rule of the configuration holds now or at a given time."""
+"""crm_rule: check whether a rule in the configuration is in effect, now or at a given time."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         raise CommandFailed(Exit.USAGE, "--check requires use of --rule=")
     root = _document(call, parsed, output)
     now = _moment(call, parsed)
-    last = 0  # code of a rule that is not in effect
+    last = 0  # the exit code of the last rule that is not in effect
     for id in ids:
         code, text = check(root, id, now)
         is_known = code in (0, Exit.EXPIRED, Exit.NOT_YET_IN_EFFECT, Exit.UNSATISFIED)
@@ -69,7 +69,7 @@ def _document(call: Invocation, parsed: Parsed, output: Output) -> etree._Elemen
         return Cib(parse_fragment(data)).root
     except CibError as error:
         source = "from STDIN" if text == "-" else "string"
-        if output.xml:  # programs get the sentence that they know; where the mistake is stands beside the document
+        if output.xml:  # the XML has the message that scripts expect; the error's position goes to stderr
             call.error(f"{call.name}: {error}")
             given = "" if text == "-" else f": {text}"
             raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}{given}") from None
@@ -88,7 +88,9 @@ def _moment(call: Invocation, parsed: Parsed) -> LocalTime:
 
 
 def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
-    """Exit code and sentence for one rule. Only rules with exactly one date expression can be told apart in time."""
+    """Evaluate one rule and return its exit code and message. Only a rule that consists of exactly one date expression
+    is supported.
+    """
     found = [e for e in root.iter("rule") if e.get("id") == id]
     if not found:
         return Exit.NOSUCH, f"Could not determine whether rule {id} is in effect: Rule not found"
@@ -108,7 +110,7 @@ def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
             if operation == "date_spec"
             else _side(operation, date_limits(date, now, now.zone), now)
         )
-    except ValueError:  # such a rule never holds
+    except ValueError:  # a rule with an invalid date is never in effect
         side = 0
     if holds:
         return 0, f"Rule {id} satisfies conditions" if operation == "date_spec" else f"Rule {id} is still in effect"
@@ -120,7 +122,7 @@ def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
 
 
 def _side(operation: str, limits: tuple[int | None, int | None], now: int) -> int:
-    """-1: `now` is before it, 1: after, 0: neither."""
+    """Return -1 if `now` is before the range of a date expression, 1 if it is after it, and 0 otherwise."""
     start, end = limits
     if operation in ("in_range", "gt") and start is not None and now < start + (operation == "gt"):
         return -1
@@ -128,7 +130,7 @@ def _side(operation: str, limits: tuple[int | None, int | None], now: int) -> in
 
 
 def _side_of_spec(date: etree._Element, now: LocalTime) -> int:
-    """One that comes again and again, as it names no year, is neither over nor yet to come."""
+    """Like `_position_in_range`, for a date_spec. One without `years` recurs forever, so the result is 0."""
     spec = date.find("date_spec")
     if spec is None or spec.get("years") is None:
         return 0

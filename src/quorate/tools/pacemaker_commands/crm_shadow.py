@@ -1,6 +1,7 @@
-"""crm_shadow: try changes on a copy of the configuration before they become true.
+"""crm_shadow: try out changes on a shadow copy of the configuration before committing them.
 
-As Pacemaker's, but a copy is made anew with --reset without --force too: the word says that it is written over.
+It behaves like Pacemaker's command, except that --reset does not need --force: the option already says that the copy is
+overwritten.
 """
 
 from __future__ import annotations
@@ -89,7 +90,7 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _active(call: Invocation, kind: str, output: Output) -> int:
-    """What is asked about the shadow that CIB_shadow names."""
+    """Run a query, or --edit, on the active shadow copy, which CIB_shadow names."""
     name = call.environ.get("CIB_shadow")
     if not name:
         raise CommandFailed(Exit.NOSUCH, "No active shadow configuration defined")
@@ -118,11 +119,13 @@ def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
         _tell(output, "", name)
         return 0
     _tell(output, "\n".join(_patch_lines(found)), name, inner=("xml-patchset", serialize(found)))
-    return Exit.ERROR  # as diff: there is a difference
+    return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 
 
 def _tell(output: Output, text: str, name: str, *, inner: tuple[str, str] | None = None, **attributes: str) -> None:
-    """A line of text, or the element <shadow> with XML in it as text."""
+    """Print `text` or, for XML output, add a <shadow> element. `inner` is the tag of an optional child and the XML to
+    embed in it as text.
+    """
     if not output.xml:
         if text:
             output.lines(text)
@@ -156,7 +159,7 @@ def _load(path: str, name: str) -> Cib:
 
 
 def _live(call: Invocation, output: Output) -> Backend:
-    """The cluster itself (or CIB_file), whatever shadow is active."""
+    """Open the backend for the cluster itself (or CIB_file), ignoring any active shadow copy."""
     file = call.environ.get("CIB_file")
     if file and file != "-" and not os.path.exists(call.path(file)):
         detail = "" if output.xml else f" (there is no file {file}, which CIB_file names)"
@@ -211,15 +214,16 @@ def _prompt(name: str) -> str:
 
 
 def _shell(call: Invocation, parsed: Parsed, output: Output, name: str, occasion: str) -> int:
-    """A shell in which the shadow is active; in batch mode, how to get there."""
+    """Start a shell in which the shadow copy is active or, in batch mode, print how to activate it."""
     if call.environ.get("CIB_shadow") == name and call.environ.get("PS1") == _prompt(name):
-        return 0  # that shell is where this was asked
+        return 0  # the command already runs in that shell
     if "batch" in parsed or output.xml or not call.interactive or not call.out_is_tty:
         _instruct(output, f"{occasion}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}")
         return 0
     output.line(f"Setting up shadow instance '{name}'; press Ctrl+D to leave it")
     shell = call.environ.get("SHELL") or "/bin/sh"
-    bare = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []  # so that the prompt names the shadow
+    # keep rc files from changing the prompt
+    bare = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []
     environ = {**call.environ, "CIB_shadow": name, "PS1": _prompt(name)}
     return subprocess.run([shell, *bare], env=environ, check=False).returncode
 
@@ -260,7 +264,7 @@ def _commit(call: Invocation, parsed: Parsed, output: Output, name: str, path: s
     return 0
 
 
-# A patch set as lines for people, in the form that Pacemaker's commands print: `++` created, `--` removed, `+` set, `+~` moved.
+# Formatting of a patchset as Pacemaker's commands print it: `++` created, `--` removed, `+` set, `+~` moved.
 
 
 def _patch_lines(patch: etree._Element) -> Iterator[str]:
@@ -293,7 +297,7 @@ def _version(element: etree._Element | None) -> str:
 
 
 def _created(path: str, change: etree._Element) -> Iterator[str]:
-    """The new XML, with the path before its first line only."""
+    """Yield the lines of the created XML. Only the first line is prefixed with the path."""
     head = f"++ {path}:  "
     for node in change:
         for line in in_xml(etree.tostring(node, encoding="unicode", pretty_print=True, with_tail=False)).splitlines():

@@ -1,4 +1,4 @@
-"""crm_simulate: what the cluster would do, and where that would lead."""
+"""crm_simulate: show the actions that the scheduler would take for a CIB, and the status that would result."""
 
 from __future__ import annotations
 
@@ -94,22 +94,25 @@ TABLE = OptionTable(
     ),
 )
 SHOWN_MAX = 10
+# The options that require a scheduler run, besides --simulate and --in-place.
 _WANTS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
 
 
 class _Session(msgspec.Struct):
+    """The input and the output settings of one simulation."""
+
     call: Invocation
     parsed: Parsed
     root: etree._Element
     now: int
-    notice: str | None  # of the time that is simulated
+    notice: str | None  # the line that announces the simulated time
     quiet: bool
 
-    document: etree._Element | None = None  # with --output-as=xml everything goes there, and there is no text
+    document: etree._Element | None = None  # with --output-as=xml, all output goes here instead of to text
 
     @property
     def shows(self) -> bool:
-        """XML holds everything even when only the essential is asked for, as Pacemaker has it."""
+        """Return whether to produce the full output. As in Pacemaker, XML output is complete even with --quiet."""
         return self.document is not None or not self.quiet
 
     def say(self, text: str = "") -> None:
@@ -122,7 +125,8 @@ def main(call: Invocation, parsed: Parsed) -> int:
     if parsed.get("profile") is not None:
         return _profile(call, parsed)
     if call.interactive:
-        gc.disable()  # the process ends with the call: looking for cycles among a million live objects is a fifth of its time
+        # the process exits after this call, and cycle detection over a million objects takes a fifth of its time
+        gc.disable()
     return run_with_output(call, parsed, lambda output: _begin(call, parsed, output))
 
 
@@ -155,8 +159,10 @@ def _read(call: Invocation, parsed: Parsed) -> etree._Element:
 
 
 def _check(root: etree._Element, name: str) -> None:
-    """Validate the input: nothing is decided on a configuration that no cluster would take. What names no schema is not held against
-    one."""
+    """Validate the input, so that the scheduler never runs on a configuration that a cluster would reject.
+
+    A CIB that names no schema is not validated.
+    """
     if root.get("validate-with") is None:
         return
     for version in ("admin_epoch", "epoch", "num_updates"):
@@ -174,6 +180,7 @@ def _check(root: etree._Element, name: str) -> None:
 
 
 def _time(call: Invocation, parsed: Parsed, root: etree._Element) -> tuple[LocalTime, str | None]:
+    """Return the time to simulate, and a notice to print unless it is the current time."""
     now = call.now()
     given = parsed.get("set-datetime")
     if given is not None:
@@ -207,7 +214,7 @@ def _run(session: _Session) -> int:
         for event in events:
             session.say(f"  * {event.text}")
         if session.notice:
-            session.say(session.notice)  # again: what was changed is looked at anew
+            session.say(session.notice)  # repeated, because the modified CIB is evaluated again
     simulate = "simulate" in parsed or "in-place" in parsed
     wants = simulate or any(key in parsed for key in _WANTS)
     if parsed.get("save-input"):
@@ -264,13 +271,14 @@ def _simulate(session: _Session, done: Schedule, shown: bool) -> int:
         session.say()
         after = unpack(result, session.now)
         for rsc in after.all_resources:
-            rsc.pending_task = None  # after the simulation nothing is under way
+            rsc.pending_task = None  # no action is pending after the simulation
         _status(session, after, "Revised Cluster Status")
     return Exit.OK
 
 
 def _status(session: _Session, ws: WorkingSet, title: str) -> None:
-    from ..simulate import status as simulate_status  # late: with --quiet it would be a fifth of the run
+    # imported late: with --quiet it would take a fifth of the run time
+    from ..simulate import status as simulate_status
 
     current = title.startswith("Current")
     wanted = {"attributes": "show-attrs", "failcounts": "show-failcounts"}
@@ -301,7 +309,7 @@ def _scores(session: _Session, done: Schedule, scores: bool, utilization: bool) 
 
 
 def as_json(done: Schedule) -> dict[str, object]:
-    """The decisions as plain values."""
+    """Return the scheduler's decisions as plain values for JSON."""
     ws = done.working_set
     assert ws is not None
     return {

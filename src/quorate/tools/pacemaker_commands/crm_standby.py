@@ -1,4 +1,6 @@
-"""crm_standby: whether a node may run resources. crm_attribute on the attribute `standby`."""
+"""crm_standby: query or set the standby mode of a node. It is a wrapper around crm_attribute for the `standby`
+attribute.
+"""
 
 from __future__ import annotations
 
@@ -63,12 +65,18 @@ def main(call: Invocation, parsed: Parsed) -> int:
 
 
 def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
-    """Asked on a cluster, where access lists may allow to change the permanent entry only."""
+    """Return whether the node may have a transient standby attribute to delete.
+
+    A live cluster is queried first, because ACLs may allow the user to change only the permanent attribute.
+    """
     with closing(open_backend(call)) as backend:
         return not backend.live or bool(backend.attributes("standby", node=node))
 
 
 def _agreed(call: Invocation, node: str, value: str, forced: bool) -> bool:
+    """Return whether to go ahead with setting standby to `value`. At a terminal, ask first if that would leave a
+    service stopped.
+    """
     if not is_true(value):
         return True
     ask = _ask if call.interactive and call.stdin_is_tty and not forced else None
@@ -83,7 +91,7 @@ def _ask(question: str) -> bool:
 
 
 def _query(call: Invocation, options: list[str]) -> int:
-    """The permanent entry if there is one, else the one until reboot, else off."""
+    """Print the permanent value if there is one, else the transient value, else "off"."""
     trial = call.derived("crm_attribute", [*options, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO())
     try:
         found = crm_attribute.main(trial) == 0

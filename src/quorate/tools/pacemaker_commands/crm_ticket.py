@@ -1,4 +1,4 @@
-"""crm_ticket: look at tickets, grant and revoke them."""
+"""crm_ticket: query, grant and revoke the tickets of a multi-site cluster."""
 
 from __future__ import annotations
 
@@ -55,7 +55,8 @@ TABLE = OptionTable(
         *APPLICATION_OPTIONS,
     ),
 )
-_ONE_OF = ("info", "details", "raw", "query-xml", "constraints", "get-attr", "cleanup")  # each is a call of its own
+# these cannot be combined with a change
+_ONE_OF = ("info", "details", "raw", "query-xml", "constraints", "get-attr", "cleanup")
 _GRANTS = {
     "grant": ("granted", "true"),
     "revoke": ("granted", "false"),
@@ -112,7 +113,7 @@ def _show(call: Invocation, output: Output, backend: Backend, ticket: str | None
         element.set("standby", "true" if entry.standby else "false")
         if entry.last_granted is not None:
             element.set("last-granted", calendar(entry.last_granted))
-        for name, value in entry.state.items():  # granted, and what a user set
+        for name, value in entry.state.items():  # `granted` and any user-defined attributes
             if name not in element.attrib:
                 element.set(name, value)
     return 0
@@ -135,12 +136,12 @@ def _details(entry: Ticket) -> str:
 
 
 def _line(entry: Ticket, told: str) -> str:
-    """The line of a ticket, in Pacemaker's columns."""
+    """Format a ticket's line, with the same columns as Pacemaker."""
     return f"{entry.id}\t{'granted' if entry.granted else 'revoked'}{' [standby]' if entry.standby else '':10} {told}".rstrip()
 
 
 def _states(output: Output, found: list[etree._Element], ticket: str | None) -> int:
-    """Print the states of tickets as they are stored; in the result document, the elements have another name."""
+    """Print the stored ticket_state elements. In XML output they are named <ticket> instead."""
     if output.root is None:
         return _write(output, "State XML:", found[0] if ticket is not None else _held("tickets", found))
     holder = output.element("tickets")
@@ -156,7 +157,7 @@ def _held(tag: str, found: list[etree._Element]) -> etree._Element:
 
 
 def _write(output: Output, title: str, element: etree._Element) -> int:
-    """Print an element, as a document below the title or inside the result."""
+    """Print an element below `title` or, for XML output, add it to the result document."""
     if output.root is not None:
         output.root.append(element)
     else:
@@ -191,15 +192,20 @@ def _answer(output: Output, parsed: Parsed, backend: Backend, ticket: str, kind:
 
 
 class Order(msgspec.Struct):
-    """All that one call wants changed: booth grants a ticket and notes its owner, term and expiry in one."""
+    """All the changes that one call requests. booth grants a ticket and records its owner, term and expiry in a single
+    call.
+    """
 
     values: dict[str, str] = msgspec.field(default_factory=dict)
     deleted: list[str] = msgspec.field(default_factory=list)
-    is_word: bool = False  # granting and revoking: --grant, --revoke
+    is_word: bool = False  # --grant or --revoke was given
 
 
 def order_of(parsed: Parsed) -> Order:
-    """Each -S belongs to one -v, before or after it. The last value of an attribute counts."""
+    """Collect the requested changes from the options.
+
+    Each -S pairs with one -v, which may come before or after it. If an attribute is set twice, the last value wins.
+    """
     order = Order()
     name = value = None
     for key, given in parsed.items:
@@ -251,11 +257,11 @@ def _revoking(ticket: str) -> str:
     )
 
 
-# The state of each ticket stands in the status section.
+# Access to the ticket state, which is stored in the status section of the CIB.
 
 
 def _ticket_states(backend: Backend) -> list[etree._Element]:
-    """The ticket_state elements."""
+    """Return all ticket_state elements."""
     data = backend.query(xpath="/cib/status/tickets", pretty=False)
     return list(parse_fragment(data).iterchildren("ticket_state")) if data is not None else []
 
@@ -265,7 +271,7 @@ def _ticket_state(backend: Backend, ticket: str) -> etree._Element | None:
 
 
 def _ticket_names(backend: Backend) -> list[str]:
-    """Tickets that have a state, then those that only constraints name."""
+    """Return the tickets that have a state, followed by those that appear only in constraints."""
     found = [str(e.get("id")) for e in _ticket_states(backend)]
     found += [str(e.get("ticket")) for e in _ticket_constraints(backend, None)]
     return list(dict.fromkeys(found))
@@ -280,7 +286,10 @@ def _ticket_constraints(backend: Backend, ticket: str | None) -> list[etree._Ele
 def _change_ticket(
     backend: Backend, ticket: str, values: Mapping[str, str], deleted: Sequence[str], now: float
 ) -> None:
-    """All at once: a ticket is never granted with the term of the former grant. Also notes when it was granted last."""
+    """Apply all changes in one CIB update, so that a ticket is never granted with the term of the previous grant.
+
+    A new grant also sets `last-granted`.
+    """
     before = _ticket_state(backend, ticket)
     if before is None and not values:
         return

@@ -1,4 +1,4 @@
-"""crm_verify: whether a configuration is valid, and what in it is unwise."""
+"""crm_verify: check a configuration for errors and for inadvisable settings."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
 from .output import Output, with_output
 
-# what the scheduler says of the moment, not of the configuration
+# Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.
 _OF_NOW = frozenset(
     ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
 )
-_NOTICES = frozenset(("constraint-node",))  # the node may come yet
+_NOTICES = frozenset(("constraint-node",))  # only a notice, because the node may join later
 _DATA, _MORE = "Data sources", "Additional options"
 TABLE = OptionTable(
     "crm_verify",
@@ -95,7 +95,10 @@ def _source(call: Invocation, parsed: Parsed) -> bytes:
 
 
 def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
-    """Errors, warnings and notices: of the document, then of what the scheduler reads in it."""
+    """Return the errors, warnings and notices for a CIB.
+
+    The document is validated first. If it has no errors, the scheduler is run on it and its messages are added.
+    """
     try:
         cib = Cib.parse(data)
     except CibError as error:
@@ -123,7 +126,8 @@ def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
         notices += dict.fromkeys(in_words(said) for said in half_read(cib.configuration))
         notices += _invisible(cib)
         notices += map(in_words, fencing_findings(cib, int(now)))
-        if etree.fromstring(data).find("status") is not None:  # a configuration alone says nothing of its nodes
+        # without a status section, the nodes' state is unknown
+        if etree.fromstring(data).find("status") is not None:
             warnings += [f"Node {node.name} is unclean" for node in ws.nodes if node.unclean]
         warnings += [
             f"Resource {rsc.id} is active but no longer configured"
@@ -134,7 +138,9 @@ def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
 
 
 def _invisible(cib: Cib) -> Iterator[str]:
-    """Values with characters that nobody can see: an agent takes them for a part of an address or a path."""
+    """Yield a notice for each value with invisible characters, which an agent would treat as part of an address or a
+    path.
+    """
     for pair in cib.configuration.iter("nvpair"):
         if names := unseen(pair.get("value") or ""):
             yield one_line(f"{pair.get('id')}: nobody can see {', '.join(names)} in the value of {pair.get('name')}")

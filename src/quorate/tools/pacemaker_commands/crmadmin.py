@@ -1,4 +1,4 @@
-"""crmadmin: the DC, the state of a controller, the nodes."""
+"""crmadmin: show the DC, the state of a node's controller or the list of nodes, or shut a node down."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, 
 from .output import Output, run_with_output
 from .times import check_times
 
-LOOK_MS = 300  # the DC's word that it is idle comes within that
+LOOK_MS = 300  # an idle DC confirms that it is idle within this time
 _COMMAND, _MORE = "Command Options", "Additional Options"
 TABLE = OptionTable(
     "crmadmin",
@@ -118,7 +118,10 @@ def _state(parsed: Parsed, output: Output, backend: Backend, node: str) -> int:
 
 
 def _of_another_dc(backend: Backend) -> str:
-    """Whether it is idle is all that another node is told; shells wait for that."""
+    """Return the controller state of a DC on another node.
+
+    Only whether it is idle can be learned from here. That is the state that cluster shells wait for.
+    """
     try:
         resources.wait(backend, LOOK_MS)
     except CommandFailed as failure:

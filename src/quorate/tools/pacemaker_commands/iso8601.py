@@ -1,7 +1,8 @@
-"""iso8601: show and parse dates, periods and durations as rules and lifetimes use them.
+"""iso8601: parse and display dates, periods and durations, as used in rules and lifetimes.
 
-A date with a time of day and no zone is local time, as the peer takes it. Output is in UTC unless `--local`, but the end of a
-duration is told in the zone in which its start was written: there its months and days were counted.
+As in Pacemaker, a date with a time of day but no zone is local time. Output is in UTC unless `--local` is given. The
+exception is the end of a duration, which is shown in the zone of its start, because its months and days were counted in
+that zone.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
 from .output import Output, with_output
 
-YEAR_ZERO = 62_135_596_800  # seconds from the first day of year 1 to 1970, as the peer counts them
+YEAR_ZERO = 62_135_596_800  # seconds from the first day of year 1 to 1970, as Pacemaker counts them
 ERROR_INVALID = 2
 
 TABLE = OptionTable(
@@ -90,7 +91,7 @@ def _tell(output: Output, tag: str, title: str, text: str) -> None:
 
 
 def _moment(call: Invocation, parsed: Parsed) -> tuple[int, Zone] | None:
-    """The moment that is asked about, and the zone in which it is given."""
+    """Return the timestamp and time zone that --now or --date specifies, or None if neither is given."""
     if "now" in parsed:
         return int(call.wall()), call.zone()
     text = parsed.get("date")
@@ -105,10 +106,10 @@ def date(call: Invocation, text: str) -> tuple[int, Zone]:
 
 
 def later(moment: int, zone: Zone, span: Duration) -> int:
-    """The moment that lies a duration later. Days and months are those of the calendar in `zone`."""
+    """Return the timestamp `span` after `moment`. Days and months follow the calendar in `zone`."""
     try:
         end = add_duration(moment + zone.offset(moment), span)
-        calendar_moment(end)  # raises where there is no such day
+        calendar_moment(end)  # raises if the date is out of range
     except (ValueError, OverflowError):
         raise CommandFailed(ERROR_INVALID, "That duration leaves the calendar: years are 1 to 9999") from None
     return zone.moment(end)
@@ -135,7 +136,7 @@ def _duration(text: str) -> Duration:
 
 
 def duration_text(span: Duration) -> str:
-    """A duration as Pacemaker prints it: years, months and days, then the time as seconds and in words."""
+    """Format a duration as Pacemaker does: years, months and days, then the time in seconds and spelled out."""
     days = span.weeks * 7 + span.days
     text = ""
     if span.years:
@@ -155,7 +156,7 @@ def duration_text(span: Duration) -> str:
 
 
 def show(call: Invocation, moment: int, parsed: Parsed, written: Zone = UTC) -> str:
-    """The text of a moment in UTC, the `written` zone, or with --local the caller's."""
+    """Format a timestamp according to the output options: in `input_zone` or, with --local, in the caller's zone."""
     if "seconds" in parsed:
         return str(moment + YEAR_ZERO)
     if "epoch" in parsed:

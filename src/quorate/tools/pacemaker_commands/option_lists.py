@@ -1,7 +1,8 @@
-"""--list-options of crm_attribute and crm_resource: the options that can be set, from the tables of `model.options`.
+"""Implement --list-options of crm_attribute and crm_resource from the tables in `model.options`.
 
-Shells check with the XML what their users type. So it also has the options of Pacemaker that have no effect here, as deprecated ones:
-scripts set them. Text leaves out advanced and deprecated options unless `--all` is given.
+Cluster shells validate their users' input against the XML output. It therefore also lists, as deprecated, the Pacemaker
+options that have no effect in quorate, because scripts set them. Text output omits advanced and deprecated options
+unless `--all` is given.
 """
 
 from __future__ import annotations
@@ -19,14 +20,18 @@ from .output import Output
 
 
 class _List(msgspec.Struct, frozen=True, kw_only=True):
-    agent: str  # the name in the XML, which tools know
+    """One list of options, with its heading."""
+
+    agent: str  # the resource-agent name in the XML, which other tools rely on
     title: str
     about: str
     options: tuple[Option, ...]
 
 
 def by_each_name(options: Iterable[Option]) -> tuple[Option, ...]:
-    """The options, with a row of its own for each newer name, so that shells accept it."""
+    """Return the options plus a separate entry for each newer name of an option, so that cluster shells accept that
+    name.
+    """
     return tuple(
         row
         for option in options
@@ -58,7 +63,7 @@ _TYPES = {ValueKind.TIME: "duration"}
 
 
 def show(output: Output, kind: str, *, everything: bool) -> int:
-    """Print a list of options. `kind`: a key of _LISTS."""
+    """Print a list of options. `kind` is a key of `_LISTS`."""
     chosen = _LISTS[kind]
     if output.xml:
         _show_xml(output, chosen)
@@ -80,12 +85,15 @@ def _type(option: Option) -> str:
 
 
 def takes_time_or_word(option: Option) -> bool:
-    """Return whether the option has keywords beside times. Metadata calls it a string, or pcs would refuse the keywords."""
+    """Return whether the option accepts keywords as well as durations.
+
+    The metadata declares such an option as a string, because pcs would otherwise reject the keywords.
+    """
     return option.kind is ValueKind.TIME and bool(option.values)
 
 
 def words(option: Option) -> list[str]:
-    """All that may be written, the old words for a value too."""
+    """Return all keywords that the option accepts, including legacy synonyms."""
     return [*option.values, *(word for word, _ in option.synonyms)]
 
 

@@ -1,7 +1,7 @@
-"""Structured output of the commands: Pacemaker's `<pacemaker-result>` document, or text.
+"""Output of the Pacemaker-compatible commands: plain text, or Pacemaker's `<pacemaker-result>` XML document.
 
-`xml_result` prints the document around a command's own elements with the request line and the final status, as
-`--output-as=xml` has it; failures stand inside it.
+With `--output-as=xml`, `run_with_output` wraps the elements that a command adds in a result document with the request
+line and the final status. Failures are reported inside that document.
 """
 
 from __future__ import annotations
@@ -14,11 +14,13 @@ from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
 from ..options import OptionTable, Parsed, with_options
 
-API_VERSION = "2.25"  # of the output schema (api-result.rng) that is printed
+API_VERSION = "2.25"  # the version of the output schema (api-result.rng) that is printed
 
 
 class Output:
-    """Where a command's text goes (`--output-to`), and whether XML was asked for."""
+    """A command's output: its format (`--output-as`), its destination (`--output-to`) and, for XML, the result
+    document.
+    """
 
     def __init__(self, call: Invocation, parsed: Parsed, *, formats: tuple[str, ...] = ("text", "xml")) -> None:
         self.call = call
@@ -42,18 +44,18 @@ class Output:
         return etree.SubElement(self.root, tag, attributes)
 
     def note_error(self, text: str) -> None:
-        """A message that belongs in the document though the command succeeds."""
+        """Record an error message for the XML result, without making the command fail."""
         self.notes.append(text)
 
     def line(self, text: str = "") -> None:
         self.call.line(text)
 
     def lines(self, text: str) -> None:
-        """Several at once, such as what an agent has printed."""
+        """Print text that may span several lines, such as an agent's output."""
         self.call.print(text)
 
     def value(self, text: str) -> None:
-        """Alone, for scripts."""
+        """Print a bare value, for scripts to read."""
         self.call.value(text)
 
 
@@ -122,7 +124,7 @@ def run_with_output(
 def with_output(
     table: OptionTable,
 ) -> Callable[[Callable[[Invocation, Parsed, Output], int]], Callable[[Invocation], int]]:
-    """`with_options` for a function that also gets its output, as in `run_with_output`."""
+    """Like `with_options`, for a function that also takes an `Output`. The function runs under `run_with_output`."""
     return lambda run: with_options(table)(
         lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output))
     )

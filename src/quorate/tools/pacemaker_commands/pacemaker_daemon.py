@@ -1,9 +1,12 @@
-"""pacemaker-based, -controld, -fenced and -schedulerd: the metadata that pcs and crmsh ask of Pacemaker's daemons.
+"""Stand-ins for pacemaker-based, -controld, -fenced and -schedulerd that only print the metadata that pcs and crmsh
+request.
 
-pcs 0.11 and crmsh call these programs in the directory of the daemons, to learn which options there are. No such daemon runs here, and
-whoever tries to start one is told which program does. Later releases of pcs ask `--list-options` of the commands instead.
+pcs 0.11 and crmsh run these programs from Pacemaker's daemon directory to learn which options exist. Later releases of
+pcs use the commands' `--list-options` instead. quorate has no such daemons, so an attempt to start one prints how to
+run a node.
 
-The form is that of Pacemaker 2.1: pcs checks it with a schema that knows no `advanced`, which the descriptions say with fixed words.
+The format is that of Pacemaker 2.1. pcs validates it against a schema without an `advanced` attribute, so advanced
+options are marked with a fixed prefix in their descriptions.
 """
 
 from __future__ import annotations
@@ -42,10 +45,12 @@ _CONTROLD = frozenset(
         "stonith-max-attempts",
     }
 )
-_TYPES = {ValueKind.SCORE: "string"}  # what the schema has no word for
+_TYPES = {ValueKind.SCORE: "string"}  # types that the schema does not know
 
 
 class _Daemon(msgspec.Struct, frozen=True, kw_only=True):
+    """The short and long description of a daemon, and a function that returns its options."""
+
     short: str
     long: str
     options: Callable[[], tuple[Option, ...]]

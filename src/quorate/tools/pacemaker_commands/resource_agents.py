@@ -1,4 +1,6 @@
-"""What crm_resource does with agents: lists, metadata, running one by hand, parameter digests."""
+"""The crm_resource operations on resource agents: listing them, showing metadata, running one by hand, and parameter
+digests.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ TIMEOUT_MS = 20_000
 
 
 def show(call: Invocation, output: Output, kind: str, value: str) -> int:
-    """The --list-* options and --show-metadata."""
+    """Print the result of --show-metadata or of one of the --list-* options for agents."""
     if kind == "show-metadata":
         text = agents.metadata(call.environ, value)
         if output.xml:
@@ -68,7 +70,7 @@ def show(call: Invocation, output: Output, kind: str, value: str) -> int:
 
 
 def overrides(words: list[str]) -> dict[str, str]:
-    """NAME=VALUE words. CommandFailed(64)."""
+    """Parse NAME=VALUE arguments into a dictionary. A malformed argument causes CommandFailed(64)."""
     found = {}
     for word in words:
         name, equals, value = word.partition("=")
@@ -79,7 +81,9 @@ def overrides(words: list[str]) -> dict[str, str]:
 
 
 def validate_agent(call: Invocation, parsed: Parsed, output: Output) -> int:
-    """--validate with --class, --provider, --agent and --option instead of a resource."""
+    """Run --validate for an agent given by --class, --provider, --agent and --option, rather than for a configured
+    resource.
+    """
     standard, agent = parsed.get("class"), parsed.get("agent")
     if not standard or not agent:
         raise CommandFailed(Exit.USAGE, "--validate requires either -r, or --class and --agent (and --provider)")
@@ -154,8 +158,11 @@ def _xml(output: Output, wanted: AgentCall, result: AgentResult) -> None:
 
 
 def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[str, str]) -> int:
-    """The hashes by which the cluster sees that parameters have changed, of a start on `node`. Among `given`, CRM_meta_interval
-    (milliseconds) makes them those of a recurring operation, for which the timeout counts, too."""
+    """Print the digests by which the cluster detects parameter changes, for a start of the resource on `node`.
+
+    `overridden` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
+    recurring operation, which also include the timeout.
+    """
     rsc = resources.require(ws, name, anonymous=True)
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Digests exist for primitive resources only, not for {name}")
@@ -196,7 +203,11 @@ def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[st
 
 
 def _recorded(ws: WorkingSet, name: str, node: str) -> tuple[set[str], set[str] | None]:
-    """Private parameters, and those whose change needs a restart, as the last operations on the node tell."""
+    """Return the private parameters and the parameters whose change requires a restart, according to the node's
+    operation history.
+
+    The second set is None if the history does not record it.
+    """
     private: set[str] = set()
     restart: set[str] | None = None
     for state in ws.cib.iterfind("status/node_state"):

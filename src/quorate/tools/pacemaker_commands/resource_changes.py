@@ -1,4 +1,4 @@
-"""What `crm_resource` changes: parameters, the constraints that move a resource or keep it off a node, and the history of failures."""
+"""The crm_resource operations that modify the cluster: parameters, move and ban constraints, and the failure history."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def _tell_changes(context: Context, done: str, changes: list[parameters.Paramete
 
 
 def _settings(holder: etree._Element, changes: list[parameters.ParameterChange]) -> None:
-    """What was set, where it stands in the configuration."""
+    """Add each changed nvpair to the XML result, nested in its resource and attribute set as in the configuration."""
     for change in changes:
         owner = etree.SubElement(holder, change.tag, id=change.owner)
         pair = etree.SubElement(etree.SubElement(owner, change.kind, id=change.holder), "nvpair", id=change.id)
@@ -111,6 +111,7 @@ def delete(context: Context) -> int:
 
 
 def _until(context: Context) -> int | None:
+    """Return the time at which --lifetime expires, or None if there is no limit. In text mode, also print it."""
     until = constraints.lifetime_end(context.parsed.get("lifetime"), context.call.now())
     if until is not None and not context.output.xml:
         context.output.line(f"Migration will take effect until: {iso(until)}")
@@ -197,16 +198,16 @@ def clear(context: Context) -> int:
     return 0
 
 
-# Forgetting failures (crm_resource --cleanup), as the peer does it: what is failing goes with all that is known of it there.
-# A recurring monitor that goes on failing would be recorded again at once, with all that followed from it: a resource that `on-fail=block`
-# holds back would be blocked again. So its whole history is forgotten on that node; it is probed, and the cluster decides by
-# what is so now.
+# Clearing failures (crm_resource --cleanup). As in Pacemaker, a resource that is still failing loses its whole history
+# on that node. Otherwise a recurring monitor that keeps failing would be recorded again immediately, with all its
+# consequences: a resource with `on-fail=block` would be blocked again. With its history gone, the resource is probed,
+# and the cluster decides from its actual state.
 
 
 def forget_all(
     backend: Backend, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
 ) -> None:
-    """Clear the history of operations, not only the failures. None stands for all."""
+    """Clear the whole operation history, not only the failures. An argument that is None matches everything."""
     clear_history(
         backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=False
     )
@@ -230,7 +231,7 @@ def forget_failures(
 def _failing(
     ws: WorkingSet, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
 ) -> list[tuple[str, str]]:
-    """(resource, node) where a recurring operation that was asked for has failed the last time."""
+    """Return (resource, node) for each matching recurring operation whose last result was a failure."""
     found = []
     for state in ws.cib.iterfind("status/node_state"):
         name = state.get("uname", "")

@@ -1,4 +1,6 @@
-"""What crm_resource shows: lists, operations, XML, parameters, places, constraints, reasons."""
+"""The crm_resource queries: resource lists, operations, XML, parameters, locations, constraints, and the reasons for
+--why.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +64,8 @@ def show_raw(output: Output, ws: WorkingSet) -> int:
     return 0
 
 
-_FLAGS = (  # bits as that suite knows them; what it does not look at is left out
+# resource flag bits as Pacemaker's Cluster Test Suite (CTS) knows them; bits that it ignores are omitted
+_FLAGS = (
     ("removed", 0x01), ("managed", 0x02), ("blocked", 0x04), ("notify", 0x10), ("is_fencing_device", 0x40),
     ("failed", 0x10000), ("maintenance", 0x4000000),
 )  # fmt: skip
@@ -71,8 +74,9 @@ _REQUIRES = {Requires.QUORUM: 0x10000000, Requires.FENCING: 0x20000000, Requires
 
 
 def show_cts(output: Output, ws: WorkingSet) -> int:
+    """Print the resources and colocations for --list-cts, in the format that Pacemaker's Cluster Test Suite reads."""
     if output.xml:
-        return 0  # the peer has no XML for it
+        return 0  # Pacemaker has no XML output for this
     for rsc in ws.resources:
         _cts(output, rsc)
     for link in constraints.all_links(ws):
@@ -92,7 +96,7 @@ def _cts(output: Output, rsc: Resource) -> None:
     if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
         flags |= 0x20
     node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(nodes_of(rsc)), None)
-    if rsc.kind is ResourceVariant.BUNDLE:  # where its containers are
+    if rsc.kind is ResourceVariant.BUNDLE:  # a bundle runs where its containers run
         node = next(
             (each.container.running_on[0] for each in reversed(replicas_of(rsc)) if each.container.running_on), None
         )
@@ -135,7 +139,7 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
                 rsc=op.resource_id,
                 agent=op.agent
                 if op.agent.count(":") > 1
-                else op.agent.replace(":", "::", 1),  # the provider's place stays
+                else op.agent.replace(":", "::", 1),  # keep an empty field for the provider
             )
             if op.last_change:
                 element.set("last-rc-change", calendar(op.last_change))
@@ -155,7 +159,7 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
 def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw: bool) -> int:
     rsc = resources.require(ws, name)
     element = rsc.xml
-    if raw and rsc.config_xml is not None:  # as written; without a template there is no other
+    if raw and rsc.config_xml is not None:  # the XML as configured, which differs only if there is a template
         element = rsc.config_xml
     copied = parse_fragment(etree.tostring(element, with_tail=False))
     if not raw and copied.get("template") is not None:
@@ -167,7 +171,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
     if output.root is not None:
         holder = output.element("resource_config")
         resource_element(holder, rsc, None)
-        if rsc.kind is ResourceVariant.GROUP:  # with its active members only, and not without one
+        if rsc.kind is ResourceVariant.GROUP:  # list only the active members, and omit the group if it has none
             for member, shown in zip(rsc.children, list(holder[0]), strict=True):
                 if not is_active(member, wholly=False):
                     holder[0].remove(shown)
@@ -180,7 +184,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
     writer = ResourceText(ws, lines, ShownParts(inactive=False))
     writer.write(rsc, None)
     for line in lines.lines:
-        if not line.endswith(":"):  # the heads of collectives are left out
+        if not line.endswith(":"):  # skip the heading lines of collective resources
             output.line(line.lstrip().removeprefix("* "))
     output.line("Resource XML:")
     output.call.out.write(text)
@@ -188,7 +192,9 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
 
 
 def _expand_head(element: etree._Element, ws: WorkingSet) -> None:
-    """The attributes in the template's order, the resource's own after them, without the reference."""
+    """Reorder the attributes of a templated resource, the template's first and then its own, and drop the `template`
+    reference.
+    """
     own = dict(element.attrib.items())
     template = next(
         (t for t in ws.cib.iterfind("configuration/resources/template") if t.get("id") == own["template"]), None
@@ -203,7 +209,7 @@ def _expand_head(element: etree._Element, ws: WorkingSet) -> None:
 def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, kind: str) -> int:
     rsc = resources.require(ws, name)
     value, several = resources.parameter(ws, rsc, parameter, kind)
-    if several and kind != resources.UTILIZATION:  # that is the same everywhere
+    if several and kind != resources.UTILIZATION:  # utilization is the same on every node
         text = f"{rsc.id} is active on more than one node, returning the default value for {parameter}"
         output.note_error(text) if output.xml else output.call.error(text)
     if value is None:
@@ -233,7 +239,7 @@ def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
 
 
 def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) -> int:
-    """Print where a resource runs. `quiet`: names of nodes and nothing else, for scripts."""
+    """Print where a resource runs. With `quiet`, print only the node names, for scripts."""
     rsc = resources.require(ws, name, anonymous=True)
     places = resources.locations(rsc, name)
     if output.xml:
@@ -372,7 +378,10 @@ def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int
 
 
 def _reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str, str]]:
-    """What in the configuration or status keeps it as it is, or off `node`: attribute for the XML, sentence."""
+    """Return the reasons in the configuration or status that keep a resource in its current state, or off `node`.
+
+    Each reason is a pair of an XML attribute name and a message.
+    """
     found = []
     if is_disabled(rsc):
         stopped = rsc.target_role is Role.STOPPED

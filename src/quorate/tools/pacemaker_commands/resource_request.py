@@ -1,4 +1,7 @@
-"""What `crm_resource` can be asked, and what an operation gets of it."""
+"""The option table of `crm_resource`, and the `Context` that is passed to the handler of each operation.
+
+The context also loads the scheduler's working set, either in full or narrowed to one resource for fast queries.
+"""
 
 from __future__ import annotations
 
@@ -202,21 +205,22 @@ TABLE = OptionTable(
     ),
 )
 
-_KINDS = {"meta": META, "utilization": UTILIZATION, "element": ELEMENT}  # which parameters an option means
+# the kind of parameter that each option selects
+_KINDS = {"meta": META, "utilization": UTILIZATION, "element": ELEMENT}
 
 
 class Context(msgspec.Struct, kw_only=True):
-    """What every operation gets."""
+    """The arguments, output and backend of one crm_resource operation."""
 
     call: Invocation
     parsed: Parsed
     output: Output
     backend: Backend
-    value: str
-    name: str
+    value: str  # The argument of the operation's option, such as the parameter name.
+    name: str  # The resource given with --resource, or "".
 
     def inform(self, text: str) -> None:
-        """What was done: not for scripts that want no words (--quiet), nor inside XML."""
+        """Print a message about what was done, except with --quiet or XML output."""
         if not self.output.xml and "quiet" not in self.parsed:
             self.output.line(text)
 
@@ -233,32 +237,40 @@ class Context(msgspec.Struct, kw_only=True):
         return resources.look(self.backend, self.call.now())
 
     def look_where(self) -> WorkingSet:
-        """The working set for what depends on where something runs."""
+        """Return the working set for an operation that depends on where resources run. Fail if the user may not see
+        that.
+        """
         return resources.require_state(self.backend, self.look())
 
     def look_at(self) -> WorkingSet:
-        """Enough of it for questions about the one resource."""
+        """Return a working set that is just large enough for queries about this one resource."""
         return _look_at(self.backend, self.name, self.call.now())
 
     def look_where_it_is(self) -> WorkingSet:
+        """Like `load_narrowed`, but fail if the user may not see where resources run."""
         return resources.require_state(self.backend, self.look_at())
 
 
-# Looking at one resource without reading what the cluster knows of all the others.
-# Agents ask where a resource runs every few seconds; the status of a hundred resources has no part in the answer. What is kept: the
-# resource with all that it belongs to or holds, everything that makes a node (remote and guest nodes, bundles), templates, the states of
-# all nodes, and of their histories those of the resources that are kept.
+# Querying one resource without unpacking the status of all the others. Agents ask where a resource runs every few
+# seconds, and the status of a hundred other resources does not affect the answer. The narrowed CIB keeps the resource
+# with its parents and members, everything that defines a node (remote and guest nodes, bundles), templates, the state
+# of every node, and the operation history of the resources that are kept.
 
 
 def _look_at(backend: Backend, name: str, now: int) -> WorkingSet:
-    """A working set in which `name` is as in the whole one; the whole one when the configuration does not have the id."""
+    """Return a working set in which the resource `name` looks as it does in the full one. For an unknown id, return the
+    full one.
+    """
     root = backend.cib().root
     narrow(root, name)
     return unpack(root, now)
 
 
 def narrow(root: etree._Element, name: str) -> bool:
-    """Take from the CIB what does not bear on the resource. False, and nothing is changed: there is no such id, or it refers to others."""
+    """Remove from the CIB, in place, everything that does not affect the resource `name`.
+
+    Return False and change nothing if there is no such id, or if the resource uses `id-ref`.
+    """
     resources = root.find("configuration/resources")
     if resources is None:
         return False
@@ -266,7 +278,7 @@ def narrow(root: etree._Element, name: str) -> bool:
     tops = list(resources)
     chosen = [top for top in tops if any(element.get("id") in wanted for element in top.iter(_TAGS))]
     if not chosen or any(element.get("id-ref") for top in chosen for element in top.iter()):
-        return False  # what is referred to may be anywhere
+        return False  # the target of an id-ref may be anywhere
     kept_ids: set[str] = set()
     for top in tops:
         if top in chosen or top.tag in ("template", "bundle") or _makes_nodes(top):
@@ -274,7 +286,8 @@ def narrow(root: etree._Element, name: str) -> bool:
         else:
             resources.remove(top)
     if resources.find("bundle") is not None:
-        return True  # what a bundle implies has ids that are not written anywhere
+        # keep all history: the implicit resources of a bundle have ids that are not in the configuration
+        return True
     for history in root.iterfind("status/node_state/lrm/lrm_resources"):
         for entry in list(history):
             if (entry.get("id") or "").partition(":")[0] not in kept_ids:

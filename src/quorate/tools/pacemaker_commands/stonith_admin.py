@@ -1,4 +1,4 @@
-"""stonith_admin: fence nodes by hand, see devices and the history of fencing."""
+"""stonith_admin: fence nodes manually, and show the fence devices and the fencing history."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ _CONFIGURED = {
 }
 _ACTIONS = {"fence": "off", "unfence": "on", "reboot": "reboot"}
 TIMEOUT_MS = 120_000
-NO_DELAYS = -1  # --delay=-1: not even those of the devices
+NO_DELAYS = -1  # --delay=-1 also disables the delays configured on the devices
 
 
 @with_options(TABLE)
@@ -164,8 +164,10 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _refuse_unclear(parsed: Parsed) -> None:
-    """Refuse a command line that is not clear about what to fence. Power is a matter of one clear word: nothing is fenced, nor held for
-    off, when more was said than is understood."""
+    """Refuse a command line that is ambiguous about what to fence.
+
+    No node is fenced or confirmed as down if there is a stray argument or more than one fencing request.
+    """
     said = list(dict.fromkeys(f"--{key} {value}" for key, value in parsed.items if key in (*_ACTIONS, "confirm")))
     if said and parsed.words:
         raise CommandFailed(Exit.USAGE, f"{parsed.words[0]!r} belongs to no option; nothing was done")
@@ -203,7 +205,7 @@ def _metadata(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _validate(call: Invocation, parsed: Parsed, output: Output) -> int:
-    """Let the agent itself judge the parameters; nothing of the cluster is asked or changed."""
+    """Have the fence agent validate the parameters. The cluster is neither queried nor changed."""
     agent, parameters = _agent_name(parsed), _parameters(call, parsed)
     ran = fencing.run_agent(agent, "validate-all", parameters, given_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
     valid = ran.rc == 0
@@ -222,7 +224,7 @@ def _validate(call: Invocation, parsed: Parsed, output: Output) -> int:
 
 
 def _parameters(call: Invocation, parsed: Parsed) -> dict[str, str]:
-    """-o NAME=VALUE, and -e NAME with the value in OCF_RESKEY_NAME."""
+    """Return the device parameters from -o NAME=VALUE, and from -e NAME, whose value is in OCF_RESKEY_NAME."""
     found: dict[str, str] = {}
     for text in parsed.all("option"):
         name, equals, value = text.partition("=")
@@ -238,7 +240,9 @@ def _parameters(call: Invocation, parsed: Parsed) -> dict[str, str]:
 
 
 def _query(parsed: Parsed, backend: Backend, device: str) -> int:
-    """The device's own answer, asked for on this node; where it cannot be asked from here, that it is registered."""
+    """Check a device by running its monitor action on this node. If that is not possible, only check that it is
+    registered.
+    """
     ran = fencing.query(backend, device, given_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
     if ran is not None and ran.rc != 0:
         raise CommandFailed(Exit.TIMEOUT if ran.rc is None else Exit.ERROR, f"{device} is not well: {ran.reason}")
@@ -246,7 +250,7 @@ def _query(parsed: Parsed, backend: Backend, device: str) -> int:
 
 
 def _name_of(backend: Backend, value: str) -> str:
-    """The name of the node with this id."""
+    """Return the name of the node whose id is `value`."""
     found = [node.name for node in backend.status(cib=False).nodes if str(node.id) == value]
     if not found:
         raise CommandFailed(Exit.NOSUCH, f"There is no node with the id {value}")

@@ -1,4 +1,4 @@
-"""Times that are given to a command as the value of an option."""
+"""Parse and validate command-line options whose value is a duration, such as --timeout."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ from ..options import Parsed
 
 
 def given_ms(parsed: Parsed, option: str, default: int = 0) -> int:
-    """Milliseconds; `default` where the option is not given. CommandFailed for what is no time, or a negative one."""
+    """Return an option's duration in milliseconds, or `default` if it is absent. An invalid or negative value causes
+    CommandFailed.
+    """
     text = parsed.get(option)
     value = default if text is None else parse_interval_ms(text)
     if value is None or value < 0:
@@ -20,6 +22,6 @@ def given_ms(parsed: Parsed, option: str, default: int = 0) -> int:
 
 
 def check_times(parsed: Parsed, *options: str) -> None:
-    """Check the times that these options give, also where the command does not need them this time."""
+    """Validate the durations in these options, even if this call does not use them."""
     for option in options:
         given_ms(parsed, option)

@@ -1,1 +1,3 @@
-"""Pages that are written from the code: man pages, completions, and tables in the manual."""
+"""Generators for reference material that is derived from the code: man pages, shell completions, and tables in the
+manual.
+"""

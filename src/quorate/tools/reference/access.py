@@ -1,6 +1,7 @@
-"""The generated parts of docs/access.md, from the authorization table: who may send which request on which socket, and the limits.
+"""Generate the tables in docs/access.md from the authorization table: who may send which request on which socket, and
+the limits.
 
-`make docs` writes each part between its two marks; a test keeps them current.
+`make docs` writes each table between its two marker comments. A test checks that the tables are up to date.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def format_limits() -> str:
 
 
 def page(text: str) -> str:
-    """Return the page with its generated parts as they should be."""
+    """Return the page `text` with its generated tables brought up to date."""
     for name, part in (
         ("requests", format_manager()),
         ("sockets", format_other_sockets()),

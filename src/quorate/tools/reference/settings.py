@@ -1,6 +1,6 @@
-"""The reference page of quorate.toml: its tables come from the declared options, its text stands here.
+"""Generate the reference page for quorate.toml. The tables come from the declared options; the prose is in this file.
 
-`make docs` writes the page; a test keeps it current.
+`make docs` writes the page. A test checks that it is up to date.
 """
 
 from __future__ import annotations

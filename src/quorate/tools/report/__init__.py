@@ -1,1 +1,3 @@
-"""What a report holds: the material of one node, and the logs of all nodes in one time line."""
+"""The contents of a diagnostic report: the data collected on each node, and the logs of all nodes merged into one
+timeline.
+"""

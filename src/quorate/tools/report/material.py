@@ -1,7 +1,7 @@
-"""What one node contributes to a report: collected where it is, masked before it leaves.
+"""Collect one node's part of a diagnostic report. Secrets are masked before anything leaves the node.
 
-Every part is bounded, and a part that cannot be had says why in its place, so that a report is never missing something in
-silence. Agents are not asked, nothing is changed.
+Every part has a size limit. A part that cannot be collected is replaced by a note that says why, so nothing is silently
+missing from a report. Collecting runs no agents and changes nothing.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
 from ..invocation import Execute, captured
 
-LOG_BYTES_MAX = 6 * 1024 * 1024  # of each log; the newest count
-INPUTS_BYTES_MAX = 4 * 1024 * 1024  # of the scheduler's inputs, packed
-INPUT_BYTES_MAX = 64 * 1024 * 1024  # of one, unpacked
+LOG_BYTES_MAX = 6 * 1024 * 1024  # per log; the newest bytes are kept
+INPUTS_BYTES_MAX = 4 * 1024 * 1024  # total size of the scheduler inputs, compressed
+INPUT_BYTES_MAX = 64 * 1024 * 1024  # size of one scheduler input, uncompressed
 PROGRAM_SECONDS = 15.0
 RECORDINGS_SECONDS = 80.0
 STATE_DEFAULT = "/var/lib/quorate"
@@ -58,7 +58,10 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {
 
 
 def collect(config: str, asked: courier.Collect, execute: Execute) -> dict[str, bytes]:
-    """Name -> content, masked. `config`: the node's quorate.toml. Raises masks.MaskError."""
+    """Return the requested parts of the report as file name -> masked content.
+
+    `config` is the path of the node's quorate.toml. Raises masks.MaskError.
+    """
     masks = Masks(asked.masks)
     node = _Node(config)
     found: dict[str, bytes] = {}
@@ -74,7 +77,7 @@ def collect(config: str, asked: courier.Collect, execute: Execute) -> dict[str, 
 
 
 def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
-    """How many values a node has left out of what it sent, by their names. None: it does not say."""
+    """Return how many values a node masked in the parts that it sent, by name, or None if it did not report that."""
     if MASKED_NAMES not in parts:
         return None
     rows = [line.rpartition(" ") for line in parts[MASKED_NAMES].decode(errors="replace").splitlines()]
@@ -82,7 +85,7 @@ def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
 
 
 class _Node:
-    """Where things are on this node, as its settings say."""
+    """This node's name, directories and log file, as set in its quorate.toml."""
 
     def __init__(self, config: str) -> None:
         self.config = config
@@ -92,7 +95,7 @@ class _Node:
             with open(config, "rb") as file:
                 self.text = text_of(file.read(CONFIG_BYTES_MAX))
             settings = values_of(self.text)
-        except (OSError, ValueError) as error:  # a report is made of broken nodes, too
+        except (OSError, ValueError) as error:  # a report must also work on a broken node
             self.text = f"{config}: {error}\n"
         self.state = str(settings.get("state_dir") or STATE_DEFAULT)
         self.log = str(settings.get("log_file") or "")
@@ -101,7 +104,7 @@ class _Node:
 
 
 def name_of(config: str) -> str:
-    """This node's name, as its settings have it."""
+    """Return this node's name according to its settings."""
     return _Node(config).name
 
 
@@ -110,7 +113,9 @@ def _is_wanted(name: str, asked: courier.Collect) -> bool:
 
 
 def _parts(node: _Node, asked: courier.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
-    """All but the scheduler's inputs, as it is: whoever calls masks it."""
+    """Yield the name and text of each requested part, except scheduler inputs and recordings. The caller must mask the
+    text.
+    """
     parts: dict[str, Callable[[], str]] = {
         "log.txt": lambda: log_of(node.log, asked.since, asked.until),
         **{
@@ -130,14 +135,14 @@ def _parts(node: _Node, asked: courier.Collect, execute: Execute) -> Iterator[tu
 
 
 def _command(node: _Node, command: tuple[str, ...], execute: Execute) -> str:
-    """One of our own commands, in this process."""
+    """Run one of quorate's own commands in this process and return its output."""
     call, out, err = captured(*command, environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config, "LC_ALL": "C"})
     code = execute(call)
     return out.getvalue() + err.getvalue() + (f"(exit code {code})\n" if code else "")
 
 
 def _cib(node: _Node, execute: Execute) -> str:
-    """The cluster's, else what is on the disk of this node."""
+    """Return the CIB as `cibadmin -Q` prints it. If that fails, return an empty CIB with the error in a comment."""
     call, out, err = captured("cibadmin", "-Q", environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config})
     if execute(call) == 0:
         return out.getvalue()
@@ -145,7 +150,7 @@ def _cib(node: _Node, execute: Execute) -> str:
 
 
 def _changes(node: _Node, asked: courier.Collect) -> str:
-    """The changes of the configuration, with who made them."""
+    """Return the configuration changes in the requested period, with their authors."""
     from ..history import book, text
 
     try:
@@ -187,7 +192,7 @@ def _system(node: _Node) -> str:
 
 
 def _inputs(node: _Node, asked: courier.Collect, masks: Masks) -> Iterator[tuple[str, bytes]]:
-    """The scheduler's inputs of that time, the newest first until there are too many."""
+    """Yield the masked scheduler inputs of the requested period, newest first, until the size limit is reached."""
     directory = os.path.join(node.state, "pengine")
     try:
         entries = [entry for entry in os.scandir(directory) if entry.name.startswith("pe-")]
@@ -215,7 +220,9 @@ def _inputs(node: _Node, asked: courier.Collect, masks: Masks) -> Iterator[tuple
 
 
 def _recordings(node: _Node, asked: courier.Collect, masks: Masks) -> dict[str, bytes]:
-    """Collect the recordings by a process of its own: to take the secrets out may take long, and this one has others to serve."""
+    """Collect the recordings in a child process, because masking them can take long and this process has other requests
+    to serve.
+    """
     wanted = msgspec.msgpack.encode((node.state, asked.since, asked.until, asked.masks))
     try:
         done = subprocess.run(
@@ -238,7 +245,9 @@ def _recordings(node: _Node, asked: courier.Collect, masks: Masks) -> dict[str, 
 
 
 def log_of(path: str, since: int, until: int) -> str:
-    """The node's own log of that time: its file, else systemd's journal, else a sentence."""
+    """Return the node's log for a period: from its log file, or else from the systemd journal, or else a note that
+    there is none.
+    """
     if path:
         return _file_between(path, since, until)
     if shutil.which("journalctl") is None or not os.path.isdir("/run/systemd/system"):
@@ -278,7 +287,7 @@ def _file_between(path: str, since: int, until: int) -> str:
 
 
 def between(lines: list[str], since: int, until: int) -> Iterator[str]:
-    """Lines of that time; one without a time belongs to the line before it."""
+    """Yield the lines logged in a period. A line without a timestamp belongs to the line before it."""
     inside = False
     for line in lines:
         at = moment(line)
@@ -289,7 +298,7 @@ def between(lines: list[str], since: int, until: int) -> Iterator[str]:
 
 
 def moment(line: str) -> float | None:
-    """Wall seconds at the beginning of a line (UTC where no zone is named), None when there are none."""
+    """Return the timestamp at the start of a line in Unix seconds (UTC if it names no zone), or None if there is none."""
     found = _STAMP.match(line)
     if found is None:
         return None
@@ -302,7 +311,10 @@ def moment(line: str) -> float | None:
 
 
 def timeline(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
-    """(wall seconds, node, line) of all nodes in one order; equal times by node. Lines without a time follow theirs."""
+    """Merge the logs of all nodes into one list of (Unix seconds, node, line), sorted by time and then by node.
+
+    A line without a timestamp stays after the line before it.
+    """
     merged: list[tuple[float, str, int, str]] = []
     for node, text in logs.items():
         last = 0.0

@@ -1,6 +1,10 @@
-"""A node's recordings for a report: of the time that it is about, without secrets, and not too many.
+"""Select a node's recordings for a report, mask their secrets, and limit their size.
 
-`python -m` reads on standard input for which time, and writes on standard output what was found, both as msgpack.
+A recording is a file with a checkpoint of a node's state and the events that followed, from which the node's behaviour
+can be replayed. Only recordings that cover the report's period are included.
+
+When run with `python -m`, the module reads the request from standard input and writes the files to standard output,
+both as msgpack.
 """
 
 from __future__ import annotations
@@ -27,23 +31,28 @@ from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening,
 from quorate.model.untrusted import decode_json, decode_msgpack
 from quorate.tools.masks import HIDDEN, Masks
 
-BYTES_MAX = 4 * 1024 * 1024  # of all files in a report, packed
-EVENTS_MAX = 30_000  # of files with secrets: to take these out takes about a millisecond for each event
+BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
+EVENTS_MAX = 30_000  # total events in files with secrets; masking takes about a millisecond per event
 _MORE = b"There are more of that time than fit into a report. Make one of a shorter time (--from, --to); they are on the node.\n"
 _FRAME_EVENTS = 5_000
-_PROGRAM = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # in JSON
-_IN_ATTRIBUTES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}  # beside what is escaped everywhere
-_TELLING_CHARACTERS = 8  # a value as long as this is looked for in what leaves the node
+_PROGRAM = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # a command or URL field in JSON
+# in addition to the characters that XML always escapes
+_IN_ATTRIBUTES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}
+_TELLING_CHARACTERS = 8  # secrets of at least this length are searched for in the output
 
 
 class Marks(Masks):
-    """Masks that give each value a mark of its own, so that a change of a password stays a change. The mark is as long as the value in XML:
-    how long a message is decides when a node cuts it in parts, or writes its journal anew."""
+    """Masks that give each secret value its own placeholder ("mark"), so that a password change is still visible as a
+    change.
+
+    A placeholder has the same length as the value has in XML. This matters for replay, because message lengths decide
+    when a node fragments a message or rewrites its journal.
+    """
 
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         super().__init__(names)
         self._marks: dict[str, str] = {}
-        self._given: set[str] = set()  # membership only
+        self._given: set[str] = set()  # used only for membership tests
 
     def instead(self, name: str, value: str) -> str:
         return self._instead(name, value)
@@ -52,14 +61,14 @@ class Marks(Masks):
         if not value or value in self._given or value.startswith((MARK, HIDDEN)):
             return value
         if value not in self._marks:
-            super()._instead(name, value)  # counts it
+            super()._instead(name, value)  # counts the masked value
             mark = f"*{len(self._marks) + 1}".rjust(len(escape(value, _IN_ATTRIBUTES).encode()), "*")
             self._marks[value] = mark
             self._given.add(mark)
         return self._marks[value]
 
     def xml(self, data: bytes) -> bytes:
-        """An XML document without its secrets. It stays as it is where nothing is hidden."""
+        """Return an XML document with its secrets masked. If there is nothing to mask, return `data` unchanged."""
         root = etree.fromstring(
             data, etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
         )
@@ -70,8 +79,12 @@ class Marks(Masks):
         return data if etree.tostring(root) == before else after
 
     def _element(self, element: etree._Element) -> None:
-        """Nodes compare the cluster's own settings: of these only the programs and URLs of arbiters are looked at, which may hold a
-        password. A patch names an attribute beside its change."""
+        """Mask the secrets in one element.
+
+        Nodes compare the cluster-wide settings with each other, so in these only the arbiters' commands and URLs, which
+        may contain a password, are masked. In a CIB patch, the name of a changed nvpair is not in the `change-attr`
+        element but in the `change-result` next to it.
+        """
         if element.get("name") == SET:
             self._settings(element)
             return
@@ -94,13 +107,18 @@ class Marks(Masks):
         return found[1] + msgspec.json.encode(self.text(decode_json(found[2], str))).decode()
 
     def leaks(self, data: bytes) -> bool:
-        """Whether a value stands there all the same. One that could be any word is not looked for."""
+        """Return whether a secret still appears in `data`. Values that are short or could be an ordinary word are not
+        searched for.
+        """
         telling = (value for value in self._marks if len(value) >= _TELLING_CHARACTERS and not value.isalpha())
         return any(value.encode() in data for value in telling)
 
 
 def recordings(state: Path, since: int, until: int, marks: Marks) -> Iterator[tuple[str, bytes]]:
-    """Name and content, the newest first. What cannot be had says why in its place."""
+    """Yield the name and content of each recording in the period, newest first.
+
+    A recording that cannot be included is replaced by a note that says why.
+    """
     left, events = BYTES_MAX, EVENTS_MAX
     for path, data, opening in _of_that_time(state / DIRECTORY, since, until):
         name = f"{DIRECTORY}/{path.name}"
@@ -123,7 +141,7 @@ def recordings(state: Path, since: int, until: int, marks: Marks) -> Iterator[tu
 
 
 def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Path, bytes, Opening]]:
-    """The recordings that cover a span of time, the newest first. Each goes on until the next one begins."""
+    """Yield the recordings that overlap a period, newest first. Each recording lasts until the next one begins."""
     files = sorted(directory.iterdir(), reverse=True) if directory.is_dir() else []
     ends = until
     for path in files:
@@ -132,7 +150,8 @@ def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Pat
         try:
             data = path.read_bytes()
             opening, _ = opened(data)
-        except (OSError, RecordingError):  # the ring goes on meanwhile; and a file without a beginning says nothing
+        # the file was rotated away meanwhile, or has no header and is useless
+        except (OSError, RecordingError):
             continue
         begins = opening.wall_ns // SECOND
         if begins <= until:
@@ -141,7 +160,7 @@ def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Pat
 
 
 def _without_secrets(data: bytes, opening: Opening, marks: Marks) -> tuple[bytes, int]:
-    """A recording without its secrets, and how many events had to be played for it."""
+    """Return the recording with its secrets masked, and the number of events that had to be replayed to do so."""
     heard, damage = _heard(data)
     found = masked(opening.checkpoint, heard, marks)
     if found is None:
@@ -156,7 +175,11 @@ def _without_secrets(data: bytes, opening: Opening, marks: Marks) -> tuple[bytes
 
 
 def _heard(data: bytes) -> tuple[list[RecordedEvent], bytes]:
-    """Up to the damage; and bytes that are as damaged, so that the reader sees it."""
+    """Decode a recording's events up to the first corrupt frame.
+
+    Also return a trailer for the masked copy. It is itself corrupt if the original was, so that the reader still
+    notices the corruption.
+    """
     heard: list[RecordedEvent] = []
     try:
         for frame in opened(data)[1]:

@@ -33,14 +33,16 @@ from quorate.tools.node_files import is_running, read_keys
 from ..installation import accounts
 from . import corosync, networkd
 
-TRIAL_SECONDS = 10.0  # for the arbiters to be tried in, beyond their own patience
+TRIAL_SECONDS = 10.0  # time allowed for testing the arbiters, in addition to their own timeout
 SOCKET_PATH_MAX = 107  # sun_path, unix(7)
 PORT_IN_USE = "machine.port-in-use"
-IsOwn = Callable[[str, int], bool]
+IsOwn = Callable[[str, int], bool]  # (address, port) -> whether this node's own stack has bound it
 
 
 def examine(settings: Settings) -> Iterator[MachineProblem]:
-    """Everything about this machine that does not fit the settings, worst first within each part."""
+    """Yield the problems of this machine, followed by warnings about the settings. Within each check, the worst comes
+    first.
+    """
     yield from examine_machine(settings)
     for each in settings.advice():
         yield MachineProblem(
@@ -49,7 +51,7 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
-    """The same without what follows from the file alone."""
+    """Yield the problems of this machine, without the warnings that follow from the file alone."""
     of_node = (
         _examine_rights,
         _examine_accounts,
@@ -69,7 +71,9 @@ def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _examine_rights(settings: Settings) -> Iterator[MachineProblem]:
-    """The file names commands that run as root, so whoever can change or replace it is root."""
+    """Check who can change or replace quorate.toml. It names commands that run as root, so any such user is effectively
+    root.
+    """
     source = Path(settings.source).absolute()
     for path in _with_directories(source):
         if who := open_to_others(path):
@@ -79,8 +83,10 @@ def _examine_rights(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
-    """The problem of missing users and groups. Without them users cannot be given rights, and a process that faces a network has a user
-    without a name."""
+    """Check for missing system users and groups.
+
+    Without them, users cannot be granted permissions, and network-facing processes run under a UID that has no name.
+    """
     needed = {accounts.GROUP, accounts.ADMINISTRATOR}
     needed |= {CONSOLE} if settings.console.is_on else set()
     needed |= {ANSWERS} if settings.alerts.listen else set()
@@ -91,18 +97,18 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _with_directories(path: Path) -> tuple[Path, ...]:
-    """Return the target of a path and all directories above both: who can write one of them can replace the target."""
+    """Return the path's real target and all ancestors of both. Write access to any of them allows replacing the target."""
     real = Path(os.path.realpath(path))
     return tuple(dict.fromkeys((real, *real.parents, *path.parents)))
 
 
 def _closing(path: Path) -> tuple[str, ...]:
-    """The commands after which only root may write there."""
+    """Return the shell commands that make `path` writable only by root."""
     return f"chown root {shlex.quote(str(path))}", f"chmod go-w {shlex.quote(str(path))}"
 
 
 def open_to_others(path: Path) -> Said:
-    """Who else than root, or this user, may write there; "" for nobody."""
+    """Return a message that says who can write to `path` besides root and the current user, or "" if no one can."""
     try:
         facts = os.stat(path)
     except OSError:
@@ -111,9 +117,10 @@ def open_to_others(path: Path) -> Said:
         0,
         os.geteuid(),
         os.stat("/").st_uid,
-    ):  # the last is the host's root, as a user namespace shows it
+    ):  # the owner of / is the host's root as seen from a user namespace
         return say("machine.of-user", user=_name(pwd.getpwuid, facts.st_uid))
-    if stat.S_ISDIR(facts.st_mode) and facts.st_mode & stat.S_ISVTX:  # as /tmp: nobody replaces a file of others
+    # sticky, like /tmp: users cannot replace each other's files
+    if stat.S_ISDIR(facts.st_mode) and facts.st_mode & stat.S_ISVTX:
         return ""
     if facts.st_mode & stat.S_IWOTH:
         return say("machine.open-to-all")
@@ -151,9 +158,11 @@ def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def as_at_start(settings: Settings, problems: Iterable[MachineProblem]) -> list[MachineProblem]:
-    """Return the problems with the weight that they have for a start: while one link works, a broken link does not keep the node out.
+    """Return the problems with the severity that applies at startup: a broken link is not fatal while another link
+    works.
 
-    `quorate check` stays strict, because it must find a typo in any address."""
+    `quorate check` stays strict, because it must find a typo in any address.
+    """
     found = list(problems)
     places = {_place_of(settings, link) for link in settings.my_links}
     if settings.engine != "heartbeat" or all(
@@ -168,7 +177,9 @@ def _place_of(settings: Settings, link: Link) -> str:
 
 
 def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[MachineProblem]:
-    """The problems of this node's end of a link. `is_own`: whether a port that is taken is taken by this very node."""
+    """Check this node's end of a link. `is_own` returns whether a port that is in use is bound by this node's own
+    stack.
+    """
     place = _place_of(settings, link)
     if isinstance(link, SerialLink):
         yield from _examine_device(place, link, settings.node)
@@ -207,7 +218,9 @@ def _bind_trouble(error: OSError, address: str, port: int) -> Said:
 
 
 def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[MachineProblem]:
-    """The problem of a link's broadcast address. Only a broadcast address of this machine's networks can be bound and sent to."""
+    """Check a link's broadcast address. Only a broadcast address of one of this machine's networks can be bound and
+    sent to.
+    """
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         try:
@@ -218,11 +231,11 @@ def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[MachineProbl
 
 
 def _examine_group(place: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
-    """Where the kernel finds no way to the group, sending would fail."""
+    """Check that the kernel has a route to the multicast group. Without one, sending would fail."""
     own = link.addresses[node]
     family = socket.AF_INET6 if ":" in own else socket.AF_INET
     if family == socket.AF_INET6:
-        return  # by the interface of the address, which has been looked at
+        return  # IPv6 uses the interface of the local address, which is already checked
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:
             probe.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(own))
@@ -263,7 +276,8 @@ def _examine_places(settings: Settings) -> Iterator[MachineProblem]:
             problem = with_remedy(say("machine.directory-refused", path=str(nearest)), say("machine.be-root"))
             yield MachineProblem(fatal=True, place=place, said=problem, is_refused=True)
         else:
-            for path in _with_directories(Path(name).absolute()):  # root executes the keeper from the run directory
+            # root executes the holder program (`keeper`) from the run directory
+            for path in _with_directories(Path(name).absolute()):
                 if who := open_to_others(path):
                     problem = say("machine.state-open", path=str(path), who=who)
                     yield MachineProblem(fatal=False, place=place, said=problem, lines=_closing(path))
@@ -294,7 +308,7 @@ def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
-    """The problems of the watchdog device. It is not opened: that would arm it."""
+    """Check the watchdog device without opening it, because opening would arm it."""
     device = settings.watchdog.device
     if not device:
         return
@@ -323,7 +337,7 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
-    """The problems of the watchdog's driver. `directory`: where the kernel tells of the watchdog."""
+    """Check the watchdog's driver. `directory` is the watchdog's directory in sysfs."""
     files = {}
     for name in watchdog_driver.FILES:
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
@@ -346,14 +360,17 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProbl
 
 def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
     for name, problem in faulty_arbiters(settings).items():
-        is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem  # it quotes the system
+        # the message quotes the operating system's error text
+        is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem
         place = f"{settings.source}: arbiter {name}"
         yield MachineProblem(fatal=False, place=place, said=problem, code="arbiter-faulty", is_refused=is_refused)
 
 
 def faulty_arbiters(settings: Settings) -> dict[str, Said]:
-    """What is wrong with each that does not help this node. Asked by a program of its own: how an arbiter is reached is known to the
-    daemon's room only."""
+    """Test the arbiters, and return the problem of each one that does not work for this node, by name.
+
+    The test runs in a subprocess, because only the daemon's package knows how to contact an arbiter.
+    """
     asked = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]
     if not asked:
         return {}
@@ -369,7 +386,7 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
         return {arbiter.name: untried for arbiter in asked}
 
 
-# Whether this machine fits the table [console]. A node runs without its console, so nothing here is fatal.
+# Checks of the [console] table. A node can run without its web console, so none of these problems is fatal.
 
 
 def examine_console(settings: Settings) -> Iterator[MachineProblem]:
@@ -384,12 +401,15 @@ def examine_console(settings: Settings) -> Iterator[MachineProblem]:
 
 
 def _trouble(address: str, port: int, *, is_own: bool) -> Said:
-    """Why the console cannot listen on an address and a port; "" if it can. `is_own`: who has the port may be this node."""
+    """Return why the console cannot listen on an address and port, or "" if it can.
+
+    With `is_own`, a port that is in use is not a problem, because this node's own console may hold it.
+    """
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind((address, port))
-            probe.listen(1)  # two may bind the same port, and only one may listen
+            probe.listen(1)  # two sockets can bind the same port, but only one can listen on it
         except OSError as error:
             if error.errno == errno.EADDRNOTAVAIL:
                 return with_remedy(say("machine.strange-address", address=address), say("machine.write-any-address"))

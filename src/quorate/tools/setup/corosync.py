@@ -1,4 +1,7 @@
-"""What `quorate init` writes and `quorate check` looks at when the group layer is Corosync: its file and its key."""
+"""Corosync's configuration file and key, for clusters that use Corosync as their membership and messaging engine.
+
+`quorate init` writes them with `write`, and `quorate check` validates them with `examine`.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,10 @@ from ..failure import Exit
 
 
 def write(settings: Settings, conf: Path | None, force: bool) -> int:
-    """Corosync's file from the same settings, and a key unless there is one. Returns the exit code."""
+    """Write corosync.conf from the settings, create a key if there is none, and return the exit code.
+
+    An existing file is replaced only with `force`, or if it is the package's example.
+    """
     target = conf or locations.corosync_conf_path()
     key = target.with_name("authkey")
     present = target.read_text(errors="replace") if target.exists() and not force else ""
@@ -59,7 +65,10 @@ def write(settings: Settings, conf: Path | None, force: bool) -> int:
 
 
 def is_example(text: str) -> bool:
-    """Whether a corosync.conf is as a package brings it: it has one node, and that is this machine. No cluster can use it."""
+    """Return whether a corosync.conf is the example that the package ships.
+
+    The example has a single node with loopback addresses, so no cluster can be using it.
+    """
     try:
         nodes = corosync_conf.parse(text, "").merged("nodelist").all("node")
         addresses = [value for node in nodes for key, value in node.values.items() if key.endswith("_addr")]
@@ -69,7 +78,7 @@ def is_example(text: str) -> bool:
 
 
 def examine(settings: Settings) -> Iterator[MachineProblem]:
-    """Everything about Corosync here that does not fit the settings."""
+    """Yield the problems with the local Corosync program, configuration file and key, given the settings."""
     if locations.corosync_program() is None:
         missing = say("machine.no-corosync")
         yield MachineProblem(
@@ -92,7 +101,7 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
     try:
         key = Path(corosync_conf.key_file(text, str(path)))
     except corosync_conf.ConfError:
-        return  # told already
+        return  # already reported by the check above
     yield from _examine_key(key)
 
 

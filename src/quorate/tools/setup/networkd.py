@@ -1,7 +1,9 @@
-"""Whether systemd-networkd would remove floating addresses: when it starts, it deletes all that are not in its files.
+"""Check whether systemd-networkd would remove virtual IPs (floating IPs).
 
-needrestart and `netplan apply` start it again, too. `KeepConfiguration=static` keeps the addresses.
-Sources: systemd.network(5), and the state files of networkd, which name the file of each interface.
+When networkd starts, it deletes all addresses that are not in its own files. needrestart and `netplan apply` also
+restart it. `KeepConfiguration=static` preserves the addresses.
+
+Sources: systemd.network(5), and networkd's state files, which name the network file of each interface.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ _BYTES_MAX = 64 * 1024
 
 
 def examine() -> Iterator[MachineProblem]:
-    """A finding for each file of an interface that may carry such addresses."""
+    """Yield a problem for each network file in use that would let networkd remove virtual IPs."""
     names = sorted({name for link in _children(ROOT / _LINKS) if (name := _file_of(link)) and not _keeps(name)})
     for name in names:
         drop_in = f"/etc/systemd/network/{name}.d/keep.conf"
@@ -34,14 +36,17 @@ def examine() -> Iterator[MachineProblem]:
 
 
 def _file_of(link: Path) -> str:
-    """The name of the file by which networkd manages an interface; "" where it leaves it alone."""
+    """Return the name of the file through which networkd manages an interface, or "" if the interface is unmanaged."""
     facts = dict(line.partition("=")[::2] for line in _text(link).splitlines())
     return Path(facts.get("NETWORK_FILE", "")).name if facts.get("ADMIN_STATE") in ("configured", "configuring") else ""
 
 
 def _keeps(name: str) -> bool:
-    """Whether a network file says to keep the addresses of others. It is judged by the file and its drop-ins, of which the last word
-    counts. A drop-in hides those of its name in later directories."""
+    """Return whether a network file tells networkd to keep addresses that other programs added.
+
+    The file and its drop-ins are read in order, and the last setting wins. A drop-in masks those with the same name in
+    later directories.
+    """
     main = next((path for each in _DIRECTORIES if (path := ROOT / each / name).exists()), None)
     drop_ins: dict[str, Path] = {}
     for each in _DIRECTORIES:

@@ -1,5 +1,8 @@
-"""The crm shell: levels of commands over `tools/commands`, once for all ways of calling it.
+"""The crm shell: levels of commands built on `tools/commands`, with one implementation for all the ways of invoking it.
 
-`session.py` says what a command gets. `levels/` says what a level and a command are, and holds one module for each
-level. `language/` is the configuration language, `configuration.py` the staged changes, `main.py` the command line.
+- `session.py` defines the context that a command receives.
+- `levels/` defines levels and commands, and has one module for each level.
+- `language/` is the configuration language.
+- `configuration.py` holds the staged changes.
+- `main.py` handles the command line.
 """

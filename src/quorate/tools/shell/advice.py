@@ -1,6 +1,7 @@
-"""What is said when something is typed: today's spelling of old words, and what a setting puts at risk.
+"""Notes that the crm shell prints in response to input: the current form of deprecated syntax, and the risks of a
+setting.
 
-Notes change nothing. Each is one sentence with what to do instead.
+Notes never change anything. Each one is a short text that says what to do instead.
 """
 
 from __future__ import annotations
@@ -17,11 +18,11 @@ _ADDRESS_AGENTS = ("IPaddr", "IPaddr2")
 
 
 def on_words(words: Sequence[str]) -> Iterator[str]:
-    """Old spellings in a line, before it is parsed."""
+    """Yield a note for each use of deprecated syntax in a tokenized line, before the line is parsed."""
     command = words[0] if words else ""
     if command in ("ms", "master"):
         rest = list(words[1:])
-        if "meta" not in rest:  # in front of options that stand where parameters do
+        if "meta" not in rest:  # insert it before the first meta attribute that was written as a parameter
             place = next(
                 (at for at, word in enumerate(rest) if at > 1 and word.partition("=")[0] in RESOURCE), len(rest)
             )
@@ -39,7 +40,10 @@ def on_words(words: Sequence[str]) -> Iterator[str]:
 
 
 def on_object(found: Object, words: Sequence[str]) -> Iterator[str]:
-    """Risks of an object that was just made or changed by `words`; of the other options in a set they say nothing new."""
+    """Yield notes on the risks of an object that the line `tokens` has just created or changed.
+
+    In a property set, only the options that the line sets are considered.
+    """
     element = found.element
     match found.keyword:
         case "property":

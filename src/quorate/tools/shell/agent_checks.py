@@ -1,4 +1,8 @@
-"""Findings about a configuration, and those by what an agent says of itself: the agent, its parameters, its operations."""
+"""Check resources against their agents' metadata: the agent itself, its parameters and its operations.
+
+The module also defines `Remark`, the result type of all configuration checks in the shell (see `checks`). An `Object`
+is one configuration object of the crm language, such as a primitive or a constraint.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,13 @@ from .structure import did_you_mean
 
 
 class Remark(msgspec.Struct, frozen=True, kw_only=True):
-    """An error, a warning or a note about the configuration. `about`: the id by which the line to blame is known (`blamed`), where there is
-    one. `is_note`: advice that crmsh does not give. `is_misspelt`: a warning about a name that is unknown, and probably a typing error."""
+    """An error, a warning or a note about the configuration."""
 
     error: bool
     text: str
-    about: str = ""
-    is_note: bool = False
-    is_misspelt: bool = False
+    about: str = ""  # the id that identifies the offending input line, if any (see `checks.responsible_id`)
+    is_note: bool = False  # advice that crmsh does not give
+    is_misspelt: bool = False  # a warning about an unknown name that is probably a typo
 
 
 def error(text: str) -> Remark:
@@ -37,22 +40,31 @@ def warning(text: str) -> Remark:
 
 
 def unknown_name(text: str, hint: str) -> Remark:
-    """The warning about an unknown name. `hint`: which known name is similar, as it ends the sentence. Without one, it may be a name of the
-    user's own."""
+    """Return the warning about an unknown name.
+
+    `hint` is the "did you mean" suffix that names a similar known name. If it is empty, the name may be user-defined
+    and does not count as a typo.
+    """
     return Remark(error=False, text=f"{text}{hint}", is_misspelt=bool(hint))
 
 
-_SUPPLIED = frozenset({"action", "plug", "port", "nodename", "uuid"})  # the cluster gives them to fence agents
+# the cluster passes these to fence agents
+_SUPPLIED = frozenset({"action", "plug", "port", "nodename", "uuid"})
 _ALWAYS = frozenset({"trace_ra", "trace_file", "trace_dir", "trace_log"})
 _ACTIONS_CHECKED = ("start", "stop")
-_OPERATION_TIMES = ("interval", "timeout", "start-delay", "on-fail")  # one letter off, nobody would notice
+# a typo in one of these would go unnoticed
+_OPERATION_TIMES = ("interval", "timeout", "start-delay", "on-fail")
 _OF_STANDARD = frozenset(
     {"reload", "reload-agent", "status", "validate-all", "meta-data"}
-)  # pcs writes those that an agent once had
+)  # pcs writes these if the agent once had them
 _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"})
 
 
 def of_agent(found: Object, lookup: dict[str, Object], book: AgentBook, default: str | None) -> Iterator[Remark]:
+    """Check a primitive or template against its agent's metadata.
+
+    `lookup` holds all objects by id. `default` is the default operation timeout, if one is configured.
+    """
     element = found.element
     template: Element | None = None
     if element.get("template") is not None:
@@ -104,7 +116,10 @@ def _parameters(
 
 
 def taken_twice(changed: Iterable[Object], lookup: dict[str, Object], book: AgentBook) -> Iterator[Remark]:
-    """What only one resource may have, such as an address: both would run, and take it from each other."""
+    """Warn if a changed primitive shares the values of unique parameters, such as an IP address, with another.
+
+    Both resources would run and take the address or device from each other.
+    """
     new = {found.id for found in changed if found.keyword == "primitive" and found.element.get("class") == "ocf"}
     groups = {
         spec: _unique_groups(book.metadata(spec))
@@ -128,6 +143,7 @@ def taken_twice(changed: Iterable[Object], lookup: dict[str, Object], book: Agen
 
 
 def _unique_groups(known: Metadata | None) -> list[list[str]]:
+    """Return the names of the agent's unique parameters, grouped by OCF unique group."""
     groups: dict[str, list[str]] = {}
     for each in known.parameters if known is not None else ():
         if each.unique:
@@ -236,13 +252,16 @@ def _milliseconds(text: str) -> int | None:
     return parse_interval_ms(text, None)
 
 
-# What a configuration asks of an agent that does not have it: to be promoted, to be moved while it runs.
+# Checks for capabilities that the configuration needs and the agent lacks: promotion and live migration.
 
 
 def lacking_capabilities(
     found: Object, promotable: bool, lookup: Mapping[str, Object], book: AgentBook
 ) -> Iterator[str]:
-    """One sentence for each action that an agent in `found` will be asked for in vain. `promotable`: whether it is a clone of that kind."""
+    """Yield a message for each action that the configuration needs from an agent in `obj` and that the agent lacks.
+
+    `promotable` says whether `obj` is a promotable clone.
+    """
     for primitive in found.element.iter("primitive"):
         holder = lookup.get(primitive.get("template") or "")
         spec = spec_of(primitive if holder is None else holder.element)

@@ -1,4 +1,4 @@
-"""Agents by the short names that people type, and what their metadata says, remembered for one session."""
+"""Resolve the short agent names that users type, and cache agent metadata for one shell session."""
 
 from __future__ import annotations
 
@@ -19,20 +19,27 @@ STANDARDS = ("ocf", "lsb", "systemd", "service", "stonith", "upstart", "nagios",
 
 
 class AgentBook:
-    """The installed agents, with a cache of their metadata. `environ`: where agents are (OCF_ROOT). `is_silent`: no agent is asked, so
-    nothing is known of any."""
+    """The installed agents, with a cache of their metadata.
+
+    `environ` locates the agents (OCF_ROOT). With `is_silent`, no agent is ever run, so no metadata is available.
+    """
 
     def __init__(self, environ: Mapping[str, str], *, is_silent: bool = False) -> None:
         self.is_silent = is_silent
         self._environ = environ
         self._known: dict[str, Metadata | None] = {}
-        self._refusals: dict[str, str] = {}  # why an agent was not run
+        self._refusals: dict[str, str] = {}  # agent spec -> why running the agent was refused
         self.old_spellings: list[str] = []
 
     def resolve(self, spec: str) -> tuple[str, str | None, str]:
-        """(class, provider, type) of `IPaddr2`, `ocf:IPaddr2`, `lsb:x`, `ocf:heartbeat:IPaddr2`. LanguageError."""
+        """Return (class, provider, type) for a name such as `IPaddr2`, `ocf:IPaddr2`, `lsb:x` or
+        `ocf:heartbeat:IPaddr2`.
+
+        Raises LanguageError if the name is malformed.
+        """
         parts = spec.split(":")
-        if len(parts) == 4 and parts[1] == "" and parts[0] == "ocf":  # ocf::heartbeat:x, of the first articles
+        # ocf::heartbeat:x, as written in early articles
+        if len(parts) == 4 and parts[1] == "" and parts[0] == "ocf":
             self.old_spellings.append(f"{spec} is written ocf:{parts[2]}:{parts[3]} today")
             parts = [parts[0], parts[2], parts[3]]
         if len(parts) == 3 and parts[1] == "" and parts[0] != "ocf":  # stonith::x
@@ -52,7 +59,7 @@ class AgentBook:
         return "ocf", provider, kind
 
     def metadata(self, spec: str) -> Metadata | None:
-        """An agent's metadata. None when there is no such agent, or it says nothing that makes sense."""
+        """Return an agent's metadata, or None if the agent does not exist or its metadata is invalid."""
         if self.is_silent:
             return None
         if spec not in self._known:
@@ -66,12 +73,12 @@ class AgentBook:
         return self._known[spec]
 
     def is_plugin(self, element: Element) -> bool:
-        """A fence agent of Heartbeat's kind (external/ssh) that is installed."""
+        """Return whether the element uses an installed Heartbeat-style STONITH plugin, such as external/ssh."""
         path = plugin(element.get("type") or "") if element.get("class") == "stonith" else None
         return path is not None and os.path.exists(path)
 
     def missing(self, spec: str) -> str:
-        """Why there is no metadata: the agent has none, or is not there; then with one that has a similar name."""
+        """Return why an agent has no metadata. If the agent does not exist, suggest one with a similar name."""
         from .structure import did_you_mean
 
         if spec in self._refusals:
@@ -83,7 +90,8 @@ class AgentBook:
         known = agents.agents(self._environ, standard, provider or None)
         if kind in known:
             return "the agent says nothing about itself"
-        if standard == "stonith":  # all have the same beginning, so any other one is similar
+        # all fence agents share a prefix, so a plain comparison would find any of them similar
+        if standard == "stonith":
             if meant := meant_by(kind, known):
                 return f"there is no such agent; did you mean {meant}?"
             return f"there is no such agent{f' here; install the package with {kind} on all nodes' if kind in FENCE_AGENTS else ''}"
@@ -93,6 +101,6 @@ class AgentBook:
 
 
 def spec_of(element: Element) -> str:
-    """`ocf:heartbeat:IPaddr2` of a primitive or template."""
+    """Return the agent of a primitive or template in the form `ocf:heartbeat:IPaddr2`."""
     parts = (element.get("class"), element.get("provider"), element.get("type"))
     return ":".join(part for part in parts if part)

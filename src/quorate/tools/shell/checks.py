@@ -1,8 +1,10 @@
-"""What is wrong or unwise in a configuration before it is committed.
+"""Find errors and unwise settings in a configuration before the shell commits it.
 
-Three sources: the schema (`model.cib.validate`), what the scheduler refuses, and what agents say of themselves
-(parameters, timeouts). An error stops a commit that is not forced; a warning is only said. Agents are asked only for
-the resources that were changed. As in crmsh, nothing but the schema is looked at while there is no resource at all.
+The findings come from three sources: the schema (`model.cib.validate`), the scheduler's errors, and agent metadata
+(parameters and timeouts). An error blocks a commit unless it is forced; a warning is only printed.
+
+Metadata is fetched only for the resources that changed. As in crmsh, a configuration without resources is checked only
+against the schema, apart from its cluster options and retired syntax.
 """
 
 from __future__ import annotations
@@ -55,7 +57,7 @@ _META_KNOWN = frozenset(RESOURCE) | {"description", "container", "resource-stick
 
 
 def check(cib: Cib, changed: Iterable[Object], book: AgentBook, now: float) -> list[Remark]:
-    """All findings about the document, and about the agents of `changed`."""
+    """Return all findings about the CIB, including the agent checks for the objects in `changed`."""
     configuration, changed = cib.configuration, tuple(changed)
     findings = [_of_schema(cib, report) for report in validate(cib)]
     if not findings:
@@ -93,11 +95,16 @@ def check(cib: Cib, changed: Iterable[Object], book: AgentBook, now: float) -> l
 
 
 def _about(findings: Iterable[Remark], id: str) -> Iterator[Remark]:
+    """Attribute to the object `id` each finding that does not name an object yet."""
     return (finding if finding.about else msgspec.structs.replace(finding, about=id) for finding in findings)
 
 
 def blamed(element: Element) -> str:
-    """The id of the object in which `element` stands; of a pair itself, where each line adds pairs to the same object."""
+    """Return the id that identifies the input line that produced `element`.
+
+    This is the id of the enclosing object. For an nvpair in an object that several lines add to (such as `property`),
+    it is the pair's own id.
+    """
     for each in (element, *element.iterancestors()):
         kind = kind_of(each)
         if kind is not None:
@@ -118,14 +125,17 @@ def _scheduler(cib: Cib, changed: Collection[Object], now: float) -> Iterator[Re
     ws = unpack(cib.copy().root, int(now))
     yield from _banned_everywhere(ws, {found.id for found in changed if found.element.tag == "rsc_location"})
     for message in ws.messages:
-        if message.level == "error" and message.code != "option-value":  # judged by `_cluster_options`
+        if message.level == "error" and message.code != "option-value":  # option values are checked separately
             place = f"{message.place}: " if message.place and message.place not in message.text else ""
             yield error(f"{place}{message.text}")
 
 
 def _banned_everywhere(ws: WorkingSet, changed: Collection[str]) -> Iterator[Remark]:
-    """A service that the changed constraints, together with others, leave no node. What a rule says by attributes of nodes or by the time
-    may be otherwise in a moment, as with `pingd` before the first ping."""
+    """Warn about a resource that the changed location constraints, together with the others, ban from every node.
+
+    Rules that depend on node attributes or on the time are ignored, because their result can change at any moment, as
+    with `pingd` before the first ping.
+    """
     from quorate.core.scheduler.pipeline import unpack_constraints
     from quorate.core.scheduler.working_set import Role
 
@@ -149,6 +159,7 @@ def _banned_everywhere(ws: WorkingSet, changed: Collection[str]) -> Iterator[Rem
 
 
 def _may_pass(location: Element) -> bool:
+    """Return whether a location constraint depends on the time or on a node attribute that is not built in."""
     by_attribute = (each.get("attribute", "") for each in location.iter("expression"))
     return next(location.iter("date_expression"), None) is not None or any(
         not name.startswith("#") for name in by_attribute
@@ -200,7 +211,7 @@ def _undefended(cib: Cib, now: float) -> Iterator[Remark]:
 
 
 def _unwatched(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
-    """A service that nobody monitors."""
+    """Yield a note if a changed resource has no monitor operation."""
     primitives = [found.element for found in changed if found.keyword == "primitive"]
     if all(element.find("operations/op[@name='monitor']") is not None for element in primitives):
         return
@@ -213,7 +224,10 @@ def _unwatched(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
 
 
 def _left_behind(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
-    """A database whose data does not move with it. One that is new may get its disk with the next line."""
+    """Yield a note for each database whose data would not move with it.
+
+    This is only a note, because the next input line may give a new database its disk.
+    """
     primitives = list(dict.fromkeys(primitive for found in changed for primitive in found.element.iter("primitive")))
     if not primitives:
         return
@@ -231,7 +245,7 @@ def _constraint(constraint: Element, lookup: dict[str, Object], nodes: set[str])
     for name in dict.fromkeys(each for each in names if each):
         found = lookup.get(name)
         if found is None:
-            continue  # the schema's check has said it
+            continue  # the schema check has already reported this
         parent = found.element.getparent()
         if found.element.tag == "primitive" and parent is not None and parent.tag in CLONES:
             yield error(f"{own}: {name} is inside {parent.get('id')}; name {parent.get('id')} in the constraint")
@@ -318,7 +332,10 @@ def _object(
 
 
 def _is_the_clusters(options: Element) -> bool:
-    """Other programs keep values in sets of their own, such as the site states of SAP HANA."""
+    """Return whether a property set holds cluster options.
+
+    Other programs keep their own values in separate sets, such as the site states of SAP HANA.
+    """
     return options.get("id") == PROPERTY_SET or any(
         pair.get("name") in CLUSTER for pair in options.iterchildren("nvpair")
     )
@@ -342,7 +359,7 @@ def _unknown(found: Object, known: set[str]) -> Iterator[Remark]:
 
 
 def _shared_port(bundle: Element) -> Iterator[Remark]:
-    """The warnings of a control port that containers share. The second container on a machine would not start."""
+    """Warn if containers share a control port, because the second container on a machine would not start."""
     port, runtime, id = bundles.port_on_machine(bundle), bundles.runtime_of(bundle), bundle.get("id")
     if not port or runtime is None:
         return
@@ -358,7 +375,11 @@ def _shared_port(bundle: Element) -> Iterator[Remark]:
 
 
 def _shared_address(found: Object) -> Iterator[Remark]:
-    """The stock agent shares an address with a target that kernels no longer have, so its start would fail."""
+    """Warn about a globally unique clone of IPaddr2.
+
+    The agent shares an address through the iptables target CLUSTERIP, which kernels no longer have, so it would fail to
+    start.
+    """
     unique = found.element.find("meta_attributes/nvpair[@name='globally-unique']")
     if found.keyword != "clone" or unique is None or not is_true(unique.get("value")):
         return
@@ -385,7 +406,7 @@ def _meta(found: Object) -> Iterator[Remark]:
 
 
 def _misplaced(found: Object) -> Iterator[Remark]:
-    """`clone all a clone-max=1` without the word meta."""
+    """Warn about a meta attribute that was written as a parameter, as in `clone all a clone-max=1` without `meta`."""
     if found.keyword in ("group", "clone", "ms"):
         for pair in found.element.iterfind("instance_attributes/nvpair"):
             name = pair.get("name") or ""

@@ -1,7 +1,8 @@
-"""What may stand in a place of the line, for the completion of the interactive shell and of other shells.
+"""Tab completion candidates for the interactive crm shell and for other shells.
 
-Each function gets the words behind the command, the last one being typed; it gives all possibilities, and the caller
-keeps those that begin as typed. None of them fails: without a cluster there is nothing to complete.
+A completion source is a function that gets the arguments after the command, the last of which is still being typed. It
+returns all candidates for that position, and the caller keeps those that match the typed prefix. Sources never fail:
+without a cluster they return nothing.
 """
 
 from __future__ import annotations
@@ -49,22 +50,25 @@ def groups(session: Session, words: list[str]) -> list[str]:
 
 
 def free_resources(session: Session, words: list[str]) -> list[str]:
-    """Resources that are in no group and no clone."""
+    """Return the primitives and groups that are not inside a group or clone."""
     found = [each for each in _objects(session) if each.element.tag in ("primitive", "group")]
     return [each.id for each in found if getattr(each.element.getparent(), "tag", "") == "resources"]
 
 
 def first(source: Source) -> Source:
-    """A source of completions that applies only to the first word."""
+    """Return a source that applies `source` only to the first argument."""
     return lambda session, words: source(session, words) if len(words) <= 1 else ()
 
 
 def words(*possible: str) -> Source:
+    """Return a source that always offers `choices`."""
     return lambda session, typed: possible
 
 
 def sequence(*sources: Source) -> Source:
-    """One source for each place; the last one goes on."""
+    """Return a source that uses one of `sources` for each argument position, and the last one for all further
+    arguments.
+    """
 
     def complete(session: Session, typed: list[str]) -> Iterable[str]:
         place = min(max(len(typed), 1), len(sources)) - 1
@@ -74,6 +78,7 @@ def sequence(*sources: Source) -> Source:
 
 
 def shown(session: Session, words: list[str]) -> list[str]:
+    """Return the candidates for `configure show`: keywords, type and tag filters, and ids."""
     kinds = dict.fromkeys(f"type:{each.keyword}" for each in _objects(session))
     tags = [f"tag:{each.id}" for each in _objects(session) if each.keyword == "tag"]
     return ["xml", "changed", *kinds, *tags, *ids(session, words)]
@@ -95,7 +100,7 @@ def modgroup(session: Session, words: list[str]) -> Iterable[str]:
 
 
 def agent_names(session: Session, words: list[str]) -> list[str]:
-    """The completions for an agent's name, as much of it as is useful: classes, then providers, then types."""
+    """Complete an agent name one part at a time: the class, then the provider, then the type."""
     typed = words[-1] if words else ""
     environ = session.call.environ
     parts = typed.split(":")
@@ -146,7 +151,7 @@ def _parameters(session: Session, words: list[str]) -> list[str]:
 
 
 def _values(words: list[str], table: Mapping[str, object]) -> list[str]:
-    """Values of the option that is being typed."""
+    """Return the possible values of the option that is being typed, as `name=value`."""
     name, equals, _ = words[-1].partition("=") if words else ("", "", "")
     option = table.get(name) if equals else None
     values = getattr(option, "values", ()) or ()
@@ -165,7 +170,7 @@ def _constraint(session: Session, words: list[str], scores: Iterable[str]) -> It
 
 
 def object_line(keyword: str, session: Session, words: list[str]) -> Iterable[str]:
-    """The rest of a line that defines an object."""
+    """Return the candidates for the rest of a line that defines an object of type `keyword`."""
     match keyword:
         case "primitive" | "rsc_template":
             return _primitive(session, words)

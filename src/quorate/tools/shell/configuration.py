@@ -1,7 +1,8 @@
-"""The staged configuration: what is in the cluster, with the changes that are not committed yet.
+"""The crm shell's staged configuration: the cluster's CIB plus the changes that are not committed yet.
 
-A change works on a copy; a command that fails leaves the copy as it was (`step`). A commit sends the difference as one
-patch: the cluster applies all of it or nothing, and refuses it when the configuration has changed since it was read.
+Changes are made to a copy of the CIB. A command that fails leaves the copy unchanged (see `StagedCib.step`). A commit
+sends the difference as one patch. The cluster applies the patch atomically, and refuses it if the configuration has
+changed since it was read.
 """
 
 from __future__ import annotations
@@ -39,25 +40,27 @@ if TYPE_CHECKING:
     from quorate.model.cib.paths import Finder
 
 OVERTAKEN = "the configuration was changed by somebody else since it was read here"
-COMMIT_ATTEMPTS = 50  # each is lost to somebody who was faster
-SECRETS = "<secrets>"  # among patterns of names: those of passwords, keys and tokens
+COMMIT_ATTEMPTS = 50  # an attempt fails if another client commits first
+SECRETS = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
 HIDDEN_DEFAULT = (SECRETS,)
 
 Change = Callable[[Cib, Element], tuple[Object, list[str]]]
 
 
 def is_hidden(name: str, patterns: tuple[str, ...]) -> bool:
-    """Whether the value of an attribute is obscured where it is shown."""
+    """Return whether the value of the attribute `name` is masked in output."""
     return any(names_a_secret(name) if each == SECRETS else fnmatch.fnmatch(name, each) for each in patterns)
 
 
 class Manners(Protocol):
+    """The shell options that the staged configuration uses."""
+
     display: str
     interactive: bool
 
 
 class Workplace(Protocol):
-    """What a staged configuration needs of its session."""
+    """The part of the shell session that the staged configuration uses."""
 
     call: Invocation
     line: int
@@ -74,26 +77,30 @@ class Workplace(Protocol):
 
 
 class StagedCib:
+    """A working copy of the CIB that collects changes until they are committed. The CIB is read on first use."""
+
     def __init__(self, session: Workplace) -> None:
         self._session = session
         self.book = AgentBook(session.call.environ, is_silent=not session.call.asks_agents)
         self._original: Cib | None = None
         self._working: Cib | None = None
-        self.origins: dict[str, int] = {}  # id of an object, or of an option -> the line of the input that defined it
-        self.released: set[str] = set()  # resources that are taken out though they may run, by the operator's word
+        # id of an object or option -> number of the input line that defined it
+        self.origins: dict[str, int] = {}
+        # resources that the operator chose to delete although they may be running
+        self.released: set[str] = set()
         self._series: _Series | None = None
         self._in_step = False
 
     @property
     def original(self) -> Cib:
-        """The CIB as it was read."""
+        """The CIB as it was read, without the staged changes."""
         if self._original is None:
             self._original = self._session.cib()
         return self._original
 
     @property
     def cib(self) -> Cib:
-        """The CIB with the changes; whoever changes it by other means than here calls `touch`."""
+        """The CIB with the staged changes. Code that modifies it directly must call its `touch` method."""
         if self._working is None:
             self._working = self.original.copy()
         return self._working
@@ -111,14 +118,14 @@ class StagedCib:
         return _text(self.original.configuration) != _text(self.configuration)
 
     def refresh(self) -> None:
-        """Drop all changes and what was read."""
+        """Discard the staged changes and the cached CIB."""
         self._session.reopen()
         self._original = self._working = self._series = None
         self.origins.clear()
         self.released.clear()
 
     def objects(self) -> list[Object]:
-        """The objects, in the order of a listing."""
+        """Return the objects in the order in which `show` lists them."""
         return listed(objects(self.configuration))
 
     def changed_objects(self) -> list[Object]:
@@ -126,7 +133,7 @@ class StagedCib:
         return [each for each in self.objects() if before.get((each.keyword, each.id)) != _text(each.element)]
 
     def removed_resources(self) -> list[str]:
-        """Primitives that a commit would take out, but for those that are `released`."""
+        """Return the ids of the primitives that a commit would delete, except those in `released`."""
         before, after = (
             {each.id for each in objects(configuration) if each.keyword == "primitive"}
             for configuration in (self.original.configuration, self.configuration)
@@ -134,13 +141,16 @@ class StagedCib:
         return sorted(before - after - self.released)
 
     def node_names(self) -> list[str]:
-        """Members, then remote and guest nodes."""
+        """Return the names of the cluster nodes, followed by the remote and guest nodes."""
         found = [each.id for each in objects(self.configuration) if each.keyword == "node"]
         return list(dict.fromkeys((*found, *names_in(self.configuration))))
 
     @contextmanager
     def step(self) -> Iterator[None]:
-        """One command: what raises in it leaves no trace. A step within another one is taken back with it."""
+        """Run one command as a transaction: if it raises, the staged configuration is rolled back.
+
+        A nested step is rolled back together with the outer one.
+        """
         if self._in_step:
             yield
             self.cib.touch()
@@ -163,8 +173,11 @@ class StagedCib:
         self.cib.touch()
 
     def _line(self, change: Change, element: Element) -> tuple[Object, list[str]]:
-        """Put one object in, or leave no trace. A script has many lines, so that the configuration is copied before the first of a series
-        only. To take one back, those before it go in again."""
+        """Apply the change for one input line, and roll it back if it raises.
+
+        A script has many lines, so the configuration is copied only before the first of a series of consecutive lines.
+        To roll back, that copy is restored and the earlier lines are applied again.
+        """
         if self._in_step:
             return self._changed(change, element)
         if self._series is None or self._series.changes != self.cib.configuration_changes:
@@ -196,13 +209,16 @@ class StagedCib:
     def _parsed(self, words: list[str], comments: tuple[str, ...]) -> Element:
         names = (
             self.node_names() if words and keyword_of(words[0]) == "fencing_topology" else ()
-        )  # nothing else needs them
+        )  # no other statement needs the node names
         element = parse(words, self.context(), nodes=names)
         _comment(element, comments)
         return element
 
     def create(self, words: list[str], comments: tuple[str, ...] = ()) -> tuple[Object, list[str]]:
-        """A new object from a line; nodes, properties and defaults are added to. LanguageError."""
+        """Create an object from a tokenized line, and return it with any notes.
+
+        Nodes, properties and defaults are merged into the existing object. Raises LanguageError.
+        """
         element = self._parsed(words, comments)
         names, kind = _pair_names(element), kind_for(words, element)
         found, notes = self._line(lambda cib, given: insert(cib, kind, given), element)
@@ -211,7 +227,7 @@ class StagedCib:
         return found, notes
 
     def remember(self, found: Object, names: set[str], line: int) -> None:
-        """Remember that the line has defined the object, and in it the options of these names."""
+        """Record that input line `line` defined the object and those of its options that are in `names`."""
         self.origins[found.id] = line
         if found.keyword in MERGED:
             pairs = found.element.iter("nvpair")
@@ -220,7 +236,11 @@ class StagedCib:
     def put(
         self, words: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False
     ) -> tuple[Object, list[str]]:
-        """Create the object, or make it what the line says. `whole`: also nodes and options lose what is not said. `line`: of a file."""
+        """Create the object that a tokenized line defines, or replace the existing one. Return it with any notes.
+
+        With `whole`, nodes and option sets are also replaced instead of merged. `line` is the line number in the input
+        file.
+        """
         element = self._parsed(words, comments)
         names, kind = _pair_names(element), kind_for(words, element)
         found, notes = self._line(lambda cib, given: _put(cib, kind, given, whole=whole), element)
@@ -230,7 +250,8 @@ class StagedCib:
     def rendering(self, *, hide: tuple[str, ...] = (), checked: bool = True) -> Rendering:
         referenced = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
         return Rendering(
-            hidden=functools.cache(lambda name: is_hidden(name, hide)),  # the same few names stand in every resource
+            # the same few names occur in every resource
+            hidden=functools.cache(lambda name: is_hidden(name, hide)),
             referenced=referenced,
             nodes=self.node_names(),
             style=style_for(self._session.options.display),
@@ -239,13 +260,14 @@ class StagedCib:
         )
 
     def text(self, chosen: list[Object], *, hide: tuple[str, ...] = (), plain: bool = False) -> str:
+        """Return the objects in the configuration language. `hide` holds patterns of the names whose values are masked."""
         how = self.rendering(hide=hide)
         if plain:
             how = Rendering(hidden=how.hidden, referenced=how.referenced, nodes=how.nodes, masks_urls=how.masks_urls)
         texts = [(each.element, render(each, how)) for each in chosen]
         whole = {
             element for element, text in texts if is_xml(text)
-        }  # with the resources in it, which would be made twice
+        }  # the XML includes the nested resources, which must not be defined a second time
         return "\n".join(text for element, text in texts if whole.isdisjoint(element.iterancestors()))
 
     def findings(self, *, all_objects: bool = False) -> list[Remark]:
@@ -254,7 +276,9 @@ class StagedCib:
         )
 
     def new_findings(self) -> list[Remark]:
-        """The findings, without the notes that were true of the configuration before: `verify` repeats them, a commit does not."""
+        """Return the findings, without the notes that already applied before the changes. `verify` repeats those; a
+        commit does not.
+        """
         found = self.findings()
         if not any(each.is_note for each in found):
             return found
@@ -266,8 +290,12 @@ class StagedCib:
         return [each for each in found if not each.is_note or each.text not in known]
 
     def commit(self, *, replace_all: bool = False, forced: bool = False) -> None:
-        """Send the changes. CommandFailed when the cluster refuses them, or somebody else has changed the same places; in the
-        interactive shell, where a configuration may have been looked at for long, when they have changed anything."""
+        """Send the staged changes to the cluster.
+
+        Raises CommandFailed if the cluster refuses them, or if another client has changed the same elements. In the
+        interactive shell, where the user may have been viewing a stale configuration for a long time, and with
+        `replace_all`, any concurrent change is a conflict unless `forced` is set.
+        """
         backend = self._session.backend
         for attempt in range(COMMIT_ATTEMPTS):
             current = backend.cib()
@@ -301,19 +329,20 @@ class StagedCib:
         target.touch()
         patch = etree.fromstring(diff(current, target))
         for source in patch.iterfind("version/source"):
-            del source.attrib["num_updates"]  # what happens to the status meanwhile does not matter
+            del source.attrib["num_updates"]  # concurrent status updates do not matter
         return _xml(patch)
 
 
 class _Series(msgspec.Struct):
-    """Lines that went in one after the other. `before`: the configuration without them; `changes`: of the document, after the last one."""
+    """Consecutive input lines that were applied since the configuration was last copied. They are kept for rollback."""
 
-    before: Element
+    before: Element  # the configuration before the first line
     lines: list[tuple[Change, Element]] = []
-    changes: int = 0
+    changes: int = 0  # the CIB's `configuration_changes` counter after the last line
 
 
 def _put(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[Object, list[str]]:
+    """Insert the element, or else replace the existing object. Unless `whole` is set, nodes and option sets are merged."""
     old = existing(cib, kind, element)
     if old is None:
         return insert(cib, kind, element)
@@ -325,7 +354,10 @@ def _put(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[
 
 
 class Overtaken(CommandFailed):
-    """Somebody else has changed the same elements. `place`: which, or why the changes do not fit, as it ends a sentence."""
+    """Another client has changed the same elements.
+
+    `place` is a message suffix that names the elements, or says why the changes do not apply.
+    """
 
     def __init__(self, code: int, place: str, remedy: str = "") -> None:
         super().__init__(code, f"{OVERTAKEN}, in the same places{place}{remedy}")
@@ -333,8 +365,10 @@ class Overtaken(CommandFailed):
 
 
 def apply_changes(original: Cib, changed: Cib, current: Cib) -> Element:
-    """The configuration of `current` with what turned `original` into `changed`. CommandFailed when somebody else has
-    changed what it alters or takes away."""
+    """Apply the changes between `original` and `changed` to `current`, and return the merged configuration.
+
+    Raises CommandFailed if another client has changed an element that these changes modify or delete.
+    """
     from quorate.model.cib import patch
     from quorate.model.cib.paths import Finder
 
@@ -359,8 +393,13 @@ def apply_changes(original: Cib, changed: Cib, current: Cib) -> Element:
 
 
 def _collides(change: Element, finders: list[Finder]) -> bool:
-    """What is taken away must be as it was read: it may come back in another place (a resource that joins a group). What is
-    altered may also be as it is wanted: the same script runs on all nodes. `finders`: in what was read, is wanted, and is there."""
+    """Return whether one change of a patch conflicts with a concurrent change.
+
+    A deleted element must still be as it was read, because it may be re-created elsewhere (as when a resource joins a
+    group). A modified element may also already have the desired attributes, as when the same script runs on all nodes.
+
+    `finders` look up paths in the original, the desired and the current CIB, in that order.
+    """
     path, operation = change.get("path") or "", change.get("operation")
     if operation not in ("delete", "modify") or path.endswith("/comment"):
         return False
@@ -381,7 +420,7 @@ def _comment(element: Element, comments: tuple[str, ...]) -> None:
         if "--" not in text:
             kept = "".join(
                 letter if letter.isprintable() or letter == "\t" else "?" for letter in text
-            )  # what XML can hold
+            )  # only characters that XML can hold
             element.insert(0, etree.Comment(kept))
 
 

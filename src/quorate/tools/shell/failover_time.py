@@ -1,7 +1,8 @@
-"""What `erase` and `load` do with `failover-time=auto`, which a new cluster has although nobody has set it.
+"""How `erase` and `load` treat `failover-time=auto`, which a new cluster has even though no one set it.
 
-A file that a person wrote says nothing about the option, so it stays. A file that was saved from a cluster without the option is a backup
-of a cluster that gave its nodes the time for a clean stop. Restoring it must bring no new resets, so the option goes.
+A hand-written file does not mention the option, so the option is kept. A file that was saved from a cluster without the
+option is a backup of a cluster that gave its nodes enough time for a clean stop. Restoring it must not introduce new
+resets, so the option is removed.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from quorate.model.promises import AUTO, CLEAN_STOP, FAILOVER_TIME
 from .session import Session
 from .structure import detached
 
-_SAVED_MARKS = frozenset({"dc-version", "cluster-infrastructure"})  # only a cluster writes these
+# options that only a cluster writes, so they identify a saved file
+_SAVED_MARKS = frozenset({"dc-version", "cluster-infrastructure"})
 
 
 def is_auto(cib: Cib) -> bool:
@@ -24,7 +26,7 @@ def is_auto(cib: Cib) -> bool:
 
 
 def keep_auto(cib: Cib) -> None:
-    """Set the option again if it is gone."""
+    """Set `failover-time=auto` again if the option was removed."""
     cib.touch()
     if not option_texts(cib, FAILOVER_TIME):
         apply(cib, set_pair(cib, cluster_options_place(), FAILOVER_TIME, AUTO))

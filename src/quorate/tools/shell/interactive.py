@@ -1,8 +1,10 @@
-"""The shell at a terminal: prompt with the state of the cluster, history, completion.
+"""The interactive crm shell: a prompt that shows the cluster state, command history, and tab completion.
 
-The prompt shows where commands work (`live`, or the name of a shadow configuration or file), how the cluster is (green:
-all nodes online; yellow: not all, or in maintenance; red: no quorum, or not running), the level, and a star while
-changes are staged. Completion is by the tables of the levels; what fails while completing gives no possibilities.
+The prompt shows what the commands work on (`live`, or the name of a shadow configuration or file), the current level,
+and a star while changes are staged. Its colour shows the cluster state: green if all nodes are online, yellow if not,
+and red if there is no quorum or the cluster is not running.
+
+Completion uses the command tables of the levels. An error during completion results in no candidates.
 """
 
 from __future__ import annotations
@@ -26,17 +28,19 @@ from .levels import Command, Level
 from .navigator import BUILTIN, Navigator, wait_if_wanted
 from .session import Session
 
-STATE_SECONDS = 2.0  # how old the prompt's state may be
+STATE_SECONDS = 2.0  # how long the prompt caches the cluster state
 _STYLES = {"good": "ansigreen", "warn": "ansiyellow", "bad": "ansired", "offline": "ansiblue"}
 
 
 class _State(msgspec.Struct):
+    """The cached cluster state (a key of `_STYLES`) and the time at which it was read."""
+
     word: str = "offline"
     read_ns: int = 0
 
 
 class Prompt:
-    """The text of the prompt, with the state read now and then."""
+    """A callable that builds the prompt. It reads the cluster state at most once every `STATE_SECONDS`."""
 
     def __init__(self, navigator: Navigator) -> None:
         self._navigator = navigator
@@ -65,7 +69,7 @@ class Prompt:
 
 
 def place_of(session: Session) -> str:
-    """The name of what is worked on: `live`, a shadow configuration or a file."""
+    """Return the name of what the session works on: `live`, a shadow configuration or a file."""
     environ = session.call.environ
     if environ.get("CIB_shadow"):
         return environ["CIB_shadow"]
@@ -75,7 +79,7 @@ def place_of(session: Session) -> str:
 
 
 def state_of(session: Session) -> str:
-    """good, warn, bad or offline."""
+    """Return the cluster state for the prompt: "good", "warn", "bad", or "offline" for a shadow configuration or file."""
     if place_of(session) != "live":
         return "offline"
     try:
@@ -94,7 +98,7 @@ class ShellCompleter(Completer):
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterable[Completion]:
         text = document.text_before_cursor
         for word in complete(self._navigator, text):
-            ends = "" if word.endswith(("=", ":", "/")) else " "  # more follows at once
+            ends = "" if word.endswith(("=", ":", "/")) else " "  # no space if the argument continues
             yield Completion(word + ends, start_position=-len(_last_word(text)), display=word)
 
 
@@ -103,7 +107,10 @@ def _last_word(text: str) -> str:
 
 
 def complete(navigator: Navigator, text: str) -> list[str]:
-    """What the last word of `text` may become; a value that is done ends in a blank, `name=` does not."""
+    """Return the sorted completions for the last word of `text`.
+
+    The completer then appends a space to a complete value, but not to a prefix such as `name=`.
+    """
     typed = _last_word(text)
     try:
         words = split(straighten(text[: len(text) - len(typed)])[0])
@@ -134,7 +141,10 @@ _HELP = Command(name="help", run=lambda session, words: 0)
 
 
 def _walk(navigator: Navigator, words: list[str]) -> tuple[Level | None, list[str], Command | None]:
-    """The level in which the words end, and the command with the words behind it, if one was named."""
+    """Follow the tokens through the levels, and return (level, arguments, command).
+
+    The command is None if the tokens name none. The level is None if a token is neither a command nor a level.
+    """
     level = navigator.level
     for number, word in enumerate(words):
         if word in ("help", "?"):
@@ -179,7 +189,7 @@ def run(navigator: Navigator) -> int:
             while text.endswith("\\"):
                 text = (
                     text[:-1].rstrip() + " " + asking.prompt("> ")
-                )  # a session keeps the prompt that it was given last
+                )  # a separate PromptSession, because a session keeps the last prompt that it was given
         except KeyboardInterrupt:
             continue
         except EOFError:

@@ -1,7 +1,8 @@
-"""The command `crm`: options, one-shot, file, standard input; the interactive shell is in `interactive.py`.
+"""The entry point of `crm`: parse the options, then run one command, a file, or standard input.
 
-Exit codes are crmsh's: 0, 1 when something failed, 2 for a command line that makes no sense. A file or a pipe is carried
-out to its end whatever fails in it; what failed is said with its line.
+The interactive shell is in `interactive.py`. The exit codes are those of crmsh: 0 for success, 1 if a command failed,
+and 2 for an invalid command line. A file or a pipe is run to its end even if commands fail, and each failure is
+reported with its line number.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from .language.lexer import LanguageError, check_length, lines_of, straighten, w
 from .navigator import Navigator, wait_if_wanted
 from .session import DISPLAYS, Options, Session, terminal_ask
 
-VERSION = "4.6.0"  # of the crm shell's commands that are implemented here
+VERSION = "4.6.0"  # The crmsh version whose commands are implemented here.
 USAGE = """\
 usage: crm [OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]
 
@@ -34,13 +35,14 @@ Without a command, crm is interactive, or reads commands from standard input.
 
 
 class CommandLine(msgspec.Struct):
-    """A command line, taken apart."""
+    """The parsed command line of `crm`."""
 
     file: str | None = None
     cib: str | None = None
     help: bool = False
     version: bool = False
-    is_plain: bool = False  # somebody has asked for it
+    is_plain: bool = False  # True if `--display plain` was given explicitly.
+    # The arguments after the options: levels, a command and its arguments.
     words: list[str] = msgspec.field(default_factory=list)
     options: Options = msgspec.field(default_factory=Options)
 
@@ -78,7 +80,7 @@ _FLAGS = {
 
 
 def parse_line(args: list[str]) -> CommandLine:
-    """Options stand in front of the first word. UsageError."""
+    """Parse the arguments of `crm`. Options must come before the first level or command. Raises UsageError."""
     line = CommandLine()
     place = 0
     while place < len(args) and args[place].startswith("-") and args[place] != "-":
@@ -167,6 +169,7 @@ def _run(session: Session, line: CommandLine) -> int:
 
 
 def _words(navigator: Navigator, arguments: list[str]) -> int:
+    """Run the command that was given on the command line, and return its exit code."""
     session = navigator.session
     for note in dict.fromkeys(straighten(argument)[1] for argument in arguments):
         if note:
@@ -195,7 +198,7 @@ def _input(navigator: Navigator) -> int:
 
 
 def run_text(navigator: Navigator, text: str) -> int:
-    """All lines; 1 when one of them failed."""
+    """Run every line of `text`, and return 1 if any of them failed."""
     session = navigator.session
     try:
         check_length(text)
@@ -210,11 +213,12 @@ def run_text(navigator: Navigator, text: str) -> int:
             break
         worst = wait_if_wanted(session) or worst
     session.line = 0
-    worst = navigator.finish() or worst  # leaving a level may commit
+    worst = navigator.finish() or worst  # Leaving a level may commit staged changes.
     return wait_if_wanted(session) or worst
 
 
 def _use_cib(session: Session, name: str) -> bool:
+    """Switch to the CIB file or shadow CIB `name`. Report the error and return False if that fails."""
     from .levels import cib
 
     try:

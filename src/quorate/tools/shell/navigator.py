@@ -1,8 +1,8 @@
-"""Going through the levels: which command a line means, what happens when a level is entered or left, and the help texts.
+"""Command dispatch for the crm shell: find the command of a line, enter and leave levels, and build the help texts.
 
-A line may name levels in front of the command (`configure show`); then the shell is back where it was afterwards. A
-line of nothing but levels stays there. A word may be shortened while that is unambiguous; anything else is refused with
-what it may have meant, and nothing is changed.
+A level is a submenu such as `configure`. If a line names levels before a command (`configure show`), the shell returns
+to its previous level afterwards. If a line names only levels, the shell stays in the last one. A name may be
+abbreviated as long as it is unambiguous. Anything else is refused with a suggestion, and nothing is changed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .levels import Command, Level
 from .session import Session
 from .structure import did_you_mean
 
-# Help texts, made of the tables of the levels; an example stands at every command.
+# Help texts are built from the command tables of the levels. Every command has an example.
 
 
 _KEYS = (
@@ -70,7 +70,8 @@ def _everywhere() -> list[str]:
     return ["Everywhere:", *(f"  {keys:<{width}}  {text}" for keys, text in _KEYS)]
 
 
-# Words of crmsh and pcs that this shell does not have, with who does it here. Nothing is done, and the exit code says so.
+# Commands of crmsh and pcs that this shell lacks, and what to use instead. Such a command does nothing and exits with
+# an error.
 
 
 _NODES = "the nodes stand in quorate.toml, and with Corosync in corosync.conf too: change the files on all nodes"
@@ -98,7 +99,10 @@ _OF_LEVEL = {
 
 
 def remedy(place: str) -> str | None:
-    """What to use instead of a command of crmsh that this shell lacks, or None. `place`: LEVEL.WORD, or the word alone at the top."""
+    """Return what to use instead of a crmsh command that this shell lacks, or None.
+
+    `qualified_name` is LEVEL.COMMAND, or just COMMAND at the top level.
+    """
     return (
         _TOLD.get(place.replace("_", "-"))
         or _TOLD.get(place)
@@ -107,24 +111,26 @@ def remedy(place: str) -> str | None:
 
 
 BUILTIN = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "end")
-WAIT_MS = 3_600_000
+WAIT_MS = 3_600_000  # The longest time that `-w` waits for the cluster to become idle.
 
 
 class Navigator:
-    """Finds and runs the command of each line, and keeps track of the present level. `path`: the names of the levels that were entered, the
-    outermost first; empty at the top."""
+    """The dispatcher that finds and runs the command of each line and tracks the current level.
+
+    `path` holds the names of the entered levels, outermost first. It is empty at the top level.
+    """
 
     def __init__(self, session: Session) -> None:
         self.session = session
         self.path: list[str] = []
-        self._before: list[str] = []  # where `back` leads
+        self._before: list[str] = []  # The path that `back` returns to.
 
     @property
     def level(self) -> Level:
         return levels.level(self.path[-1] if self.path else levels.ROOT)
 
     def run_line(self, text: str) -> int:
-        """One line of input; errors are said, the exit code is 0 or 1 (or what `quit` gives)."""
+        """Run one line of input and print any error. Return 0 or 1, or the exit code given to `quit`."""
         plain, note = straighten(text.strip())
         if not plain or plain.startswith("#"):
             return 0
@@ -138,7 +144,7 @@ class Navigator:
             return self.session.error(str(error))
 
     def run(self, words: list[str]) -> int:
-        """The words of one line, from where the shell is."""
+        """Run a line that is already split into words, starting from the current level."""
         start = list(self.path)
         try:
             code, stays = self._run(words)
@@ -159,7 +165,7 @@ class Navigator:
         return self.session.error(str(error))
 
     def _run(self, words: list[str]) -> tuple[int, bool]:
-        """The exit code, and whether the shell stays in the levels that were entered."""
+        """Run a line. Return the exit code, and whether the shell stays in the levels that the line entered."""
         if words and words[0].startswith("/") and len(words[0]) > 1:
             self._return_to([])
             words = [*(part for part in words[0].split("/") if part), *words[1:]]
@@ -194,6 +200,7 @@ class Navigator:
         return levels.top_levels() if not self.path else self.level.sublevels
 
     def _enter(self, word: str) -> bool:
+        """Enter the sublevel `word`. Return False if there is none, and raise CommandFailed if its entry hook fails."""
         name = levels.ALIASES.get(word, word)
         if name not in self._sublevels() and not (
             self.path and name in levels.top_levels() and name in self.level.sublevels
@@ -209,6 +216,7 @@ class Navigator:
         return True
 
     def _shortened(self, word: str) -> Command | None:
+        """Return the only command that `word` abbreviates, or None. An abbreviation needs at least two characters."""
         found = [
             command
             for command in self.level.commands
@@ -228,7 +236,9 @@ class Navigator:
         return command.run(self.session, words)
 
     def _return_to(self, path: list[str]) -> int:
-        """Leave levels until the shell is in `path`; 1 when one of them could not be left cleanly."""
+        """Leave levels until the current path is `path` or a prefix of it. Return 1 if a level could not be left
+        cleanly.
+        """
         code = 0
         while len(self.path) > len(path) or self.path != path[: len(self.path)]:
             code = self._leave() or code
@@ -247,7 +257,7 @@ class Navigator:
         return code
 
     def finish(self) -> int:
-        """The end of the input: all levels are left."""
+        """Leave all levels at the end of the input, and return the exit code."""
         return self._return_to([])
 
     def _builtin(self, word: str, rest: list[str]) -> tuple[int, bool]:
@@ -318,6 +328,7 @@ def _common(one: list[str], other: list[str]) -> list[str]:
 
 
 def _columns(names: list[str], width: int = 78) -> list[str]:
+    """Lay out `names` in as many columns as fit into `width`, filled column by column."""
     if not names:
         return []
     size = max(len(name) for name in names) + 2
@@ -327,7 +338,7 @@ def _columns(names: list[str], width: int = 78) -> list[str]:
 
 
 def wait_if_wanted(session: Session) -> int:
-    """Wait until nothing is left to do after a change, if `-w` was given."""
+    """If `-w` was given and a change was made, wait until the cluster is idle."""
     if not (session.options.wait and session.wants_wait):
         return 0
     session.wants_wait = False

@@ -1,7 +1,8 @@
-"""Secrets that `show` has obscured and that come back in a text, as with `show > FILE` and `load replace FILE`.
+"""Restore secrets that `show` obscured when its output is loaded again, as with `show > FILE` and `load replace FILE`.
 
-The value that the configuration has for the parameter stays. Without one the obscured value is what was given: `checks` warns of it.
-A URL with a mask in it gets its secrets back only if the rest of it is unchanged. Otherwise it is refused.
+An obscured parameter keeps the value that it has in the configuration. If it has none there, the placeholder is taken
+literally, and `checks` warns about it. A URL with a masked secret gets the secret back only if the rest of the URL is
+unchanged. Otherwise it is refused.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from .language.render import HIDDEN_VALUE
 
 
 def obscured(element: Element) -> list[Element]:
-    """The name-value pairs below `element` that have no value of their own."""
+    """Return the name-value pairs below `element` whose value is the placeholder for a secret."""
     return [pair for pair in element.iter("nvpair") if pair.get("value") == HIDDEN_VALUE]
 
 
 def reveal(configuration: Element, original: Cib) -> None:
-    """Give them the values that they have in `original`."""
+    """Replace the obscured values and masked URLs in `configuration` with their values in `original`."""
     for pair in obscured(configuration):
         known = next(
             (each.get("value") for each in _same(pair, original) if each.get("name") == pair.get("name")), None
@@ -41,7 +42,10 @@ def reveal(configuration: Element, original: Cib) -> None:
 
 
 def refuse_masked_urls(configuration: Element, original: Cib) -> None:
-    """Raise CommandFailed if a URL would be stored with a mask in place of its secret. One that is stored so already blocks nothing."""
+    """Raise CommandFailed if a URL would be stored with a mask in place of its secret.
+
+    A masked URL that `original` already contains is not an error.
+    """
     for element in _with_masked_urls(configuration):
         value = element.get("value") or ""
         if all(stored.get("value") != value for stored in _with_masked_urls(original.configuration)):
@@ -54,8 +58,11 @@ def _with_masked_urls(root: Element) -> list[Element]:
 
 
 def _reveal_recipients(recipient: Element, original: Cib) -> None:
-    """Restore the recipients of an alert that look like this one. Their ids follow their order, so several are matched by position, and
-    only if none was added or removed."""
+    """Restore the URLs of those recipients of an alert that have the same masked URL as `recipient`.
+
+    Recipient ids depend on their order, so the recipients are matched by position, and only if their number is
+    unchanged.
+    """
     alert, shown = recipient.getparent(), recipient.get("value") or ""
     former = None if alert is None else original.configured(alert.get("id") or "")
     if alert is None or former is None:
@@ -71,7 +78,11 @@ def _reveal_recipients(recipient: Element, original: Cib) -> None:
 
 
 def _same(pair: Element, original: Cib) -> Iterator[Element]:
-    """Where the value may be: the ids of sets and pairs differ when a text does not name them."""
+    """Yield the elements of `original` that may hold the value of `pair`.
+
+    First comes the element with the same id, then all pairs in the owner's sets of the same kind. The second step is
+    needed because the ids of sets and pairs can change when a text does not spell them out.
+    """
     if (same := original.configured(pair.get("id") or "")) is not None:
         yield same
     holder = pair.getparent()

@@ -1,8 +1,11 @@
-"""Putting objects into a configuration: a new one, one in another's place, one that adds to what is there.
+"""Insert objects into a configuration, replace them, or merge them with existing ones.
 
-A script may have many thousand lines, so a line's time must not grow with the configuration. Who has an id, and who refers to it, tells
-the index of the document (`Cib.ids`, `Cib.references`); what changes here is noted there. Every function gives the notes of what else it
-changed, as those of `structure` do. Decided here as crmsh does it: a resource that joins a new group or clone passes its constraints to it.
+A script may have many thousands of lines, so the time per line must not grow with the size of the configuration. Ids
+and references are therefore looked up in the CIB's indexes (`Cib.ids`, `Cib.references`), which this module keeps up to
+date.
+
+As in `structure`, functions return notes for the user about anything else that they changed. As in crmsh, a resource
+that joins a new group or clone passes its constraints on to that container.
 """
 
 from __future__ import annotations
@@ -31,13 +34,14 @@ from .language.lexer import LanguageError
 from .language.resources import MEMBER
 from .structure import MERGED, check_id, detached, member_for, name_once, refers_to, rename_references, section
 
-_APART = ("acl_target", "user", "acl_group")  # their names are those of people
+# The ids of these objects are user and group names, which form a separate namespace.
+_APART = ("acl_target", "user", "acl_group")
 _RESOURCES = (*RESOURCE_TAGS, "template")
 
 
 def named(cib: Cib, name: str) -> list[Object]:
-    """The objects of that id in the order of the document, without nodes."""
-    if name == TOPOLOGY_ID:  # not the id of its element
+    """Return the objects with the id `name` in document order, excluding nodes."""
+    if name == TOPOLOGY_ID:  # The topology's name is not the id of its element, so it is not in the index.
         return [each for each in objects(cib.configuration) if each.keyword != "node" and each.id == name]
     found = [each for element in cib.ids().get(name, ()) if (each := _object_at(cib, element)) is not None]
     if len(found) > 1:
@@ -47,7 +51,10 @@ def named(cib: Cib, name: str) -> list[Object]:
 
 
 def _object_at(cib: Cib, element: Element) -> Object | None:
-    """The object that an element is, as `objects` has it. None unless it stands where objects of its kind do."""
+    """Return the object that `element` represents, as `objects` would yield it.
+
+    Return None for a node, or if the element is not where objects of its kind belong.
+    """
     found = object_of(element)
     if found is None or found.keyword == "node":
         return None
@@ -64,14 +71,19 @@ def _object_at(cib: Cib, element: Element) -> Object | None:
 
 
 def name_for(kind: ObjectKind, element: Element) -> str:
-    """What an object of that kind is called: a node by its name, the topology by a fixed word."""
+    """Return the name by which the shell knows an object: a node's `uname`, a fixed word for the topology, or else the
+    id.
+    """
     if kind.keyword == "fencing_topology":
         return TOPOLOGY_ID
     return (element.get("uname") if kind.keyword == "node" else None) or element.get("id") or ""
 
 
 def existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None:
-    """The object that the element is about, or that is in its way: nodes, access and the rest have names of their own."""
+    """Return the existing object that `element` refers to or collides with, or None.
+
+    Nodes, ACL users and groups, and all other objects form three separate namespaces.
+    """
     name = name_for(kind, element)
     if kind.keyword == "node":
         return _node(cib, name, element.get("id") or "")
@@ -79,7 +91,11 @@ def existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None:
 
 
 def _node(cib: Cib, name: str, id: str) -> Object | None:
-    """Find a node by its name, else by its id. A line of a saved configuration may have the ids of another cluster."""
+    """Find a node by its name, or else by its id.
+
+    A saved configuration may contain the node ids of another cluster. Raises LanguageError if the name and the id
+    belong to different nodes.
+    """
     nodes = [each for node in cib.configuration.iterfind("nodes/node") if (each := object_of(node)) is not None]
     by_name = next((each for each in nodes if same(each.id, name)), None)
     by_id = next((each for each in nodes if each.element.get("id") == id), None)
@@ -92,7 +108,7 @@ def _node(cib: Cib, name: str, id: str) -> Object | None:
 
 
 def other_name(old: Object, element: Element) -> list[str]:
-    """A note where a line means a node by its id, and calls it otherwise."""
+    """Return a note if `element` matched the node `old` by its id but gives it a different name."""
     given = element.get("uname")
     if old.keyword != "node" or not given or same(given, old.id):
         return []
@@ -100,7 +116,10 @@ def other_name(old: Object, element: Element) -> list[str]:
 
 
 def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[str]]:
-    """A new object, or one that adds to what is there (nodes, properties, defaults). LanguageError changes nothing."""
+    """Add a new object, or merge it into an existing node, property set or defaults set. Return the object and notes.
+
+    If this raises LanguageError, nothing has been changed.
+    """
     name = name_for(kind, element)
     old = existing(cib, kind, element)
     if old is not None:
@@ -138,7 +157,10 @@ def _place(cib: Cib, kind: ObjectKind, element: Element) -> None:
 
 
 def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object:
-    """The object as a new line has it; members that it no longer names stand alone, new ones join."""
+    """Replace `old` with `element`, and return the new object.
+
+    Members that are no longer listed become top-level resources, and newly listed ones join the container.
+    """
     if kind != old.kind:
         raise LanguageError(
             f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}", remedy=f"delete {old.id} first"
@@ -154,7 +176,7 @@ def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object
     assert parent is not None
     if old.keyword == "node":
         element.set("id", old.element.get("id") or old.id)
-        element.set("uname", old.id)  # a line changes what a node has, and not who it is
+        element.set("uname", old.id)  # A line can change a node's attributes, but not its identity.
     known = {each.text for each in element.iterchildren(etree.Comment)}
     for comment in old.element.iterchildren(etree.Comment):
         if comment.text not in known:
@@ -164,14 +186,16 @@ def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object
     parent.replace(old.element, element)
     cib.index_subtree(element)
     kinds.assign(element, kinds.Taken(cib.ids()))
-    cib.index_subtree(element)  # with the ids that were given
+    cib.index_subtree(element)  # Index again to include the ids that were just assigned.
     found = object_of(element)
     assert found is not None
     return found
 
 
 def merge(cib: Cib, old: Element, new: Element) -> None:
-    """Pairs of `new` set in `old`, sets and rules that it has not added; nothing is taken out."""
+    """Merge `new` into `old`: set its name-value pairs, and add the sets and rules that `old` lacks. Nothing is
+    removed.
+    """
     for name, value in new.attrib.items():
         if name not in ("id", "uname", "type"):
             old.set(name, value)
@@ -203,7 +227,10 @@ def _merge_pairs(old: Element, new: Element) -> None:
 
 
 def _take_members(cib: Cib, element: Element, name: str, *, renames: bool) -> list[str]:
-    """Put the resources themselves where the parser left marks; their constraints follow."""
+    """Replace the parser's member placeholders in `element` with the resources themselves, and return notes.
+
+    With `renames`, the members' constraints are changed to refer to the container `name`.
+    """
     marks = [child for child in element if child.tag == MEMBER]
     found = [_member(cib, element, mark.get("id") or "", name) for mark in marks]
     notes: list[str] = []
@@ -224,7 +251,10 @@ def _member(cib: Cib, container: Element, name: str, into: str) -> Object:
 
 
 def _referring(cib: Cib, name: str) -> Iterator[Element]:
-    """The constraints that name a resource, in their order. Each may be changed when its turn has come."""
+    """Yield the constraints that refer to the resource `name`, in document order.
+
+    The caller may change or remove each constraint when it is yielded, because it is reindexed afterwards.
+    """
     home = cib.configuration.find("constraints")
     if home is None:
         return
@@ -238,7 +268,7 @@ def _referring(cib: Cib, name: str) -> Iterator[Element]:
 
 
 def _child_of(home: Element, element: Element) -> Element | None:
-    """The child of `home` in which an element stands, or which it is."""
+    """Return the child of `ancestor` that is or contains `element`, or None."""
     current, above = element, element.getparent()
     while above is not None and above is not home:
         current, above = above, above.getparent()

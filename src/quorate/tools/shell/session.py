@@ -1,8 +1,10 @@
-"""What a command of the shell gets: where to read and change, where to print, how to ask, and what is staged.
+"""The context that every crm shell command receives: CIB access, output, confirmations and staged changes.
 
-One session lasts from the start of `crm` to its end. Its backend is opened at the first need and anew after the
-configuration in use was changed (`cib use`). Decided here: the marks in front of messages, who is asked and what counts
-as the answer where nobody can be (crmsh: a confirmation that cannot be asked for is a yes for `-F`, else the default).
+One session lasts for one run of `crm`. Its backend (the live cluster, a file or a shadow CIB) is opened on first use,
+and again after `cib use` has selected another configuration.
+
+This module also defines the prefixes of messages and how confirmations work. As in crmsh, the answer is yes with `-F`,
+and otherwise the default if there is no terminal to ask at.
 """
 
 from __future__ import annotations
@@ -29,15 +31,15 @@ DISPLAYS = ("plain", "color", "uppercase", "color,uppercase")
 
 
 class Options(msgspec.Struct, kw_only=True):
-    """The options of this session: command line, then `options`. `batch`: commands come from a file or a pipe."""
+    """The options of a session, set on the command line and later by the `options` level."""
 
     force: bool = False
     wait: bool = False
     display: str = "plain"
-    batch: bool = False
+    batch: bool = False  # True if commands come from a file or a pipe.
     interactive: bool = False
     debug: bool = False
-    settings: dict[str, str] = msgspec.field(default_factory=dict)  # of the level `options`, by name
+    settings: dict[str, str] = msgspec.field(default_factory=dict)  # Settings of the `options` level, by name.
 
 
 def _no_commands(call: Invocation) -> int:
@@ -45,18 +47,23 @@ def _no_commands(call: Invocation) -> int:
 
 
 class Session:
-    """One run of the shell, with its options and its staged configuration. `call` is whoever started the shell: streams, directory,
-    environment. `execute` runs Pacemaker's commands for it; who only stages changes needs none."""
+    """One run of the shell, with its options and its staged (not yet committed) configuration.
+
+    `call` is the invocation that started the shell, with its streams, working directory and environment.
+
+    `execute` runs the Pacemaker-compatible commands. A caller that only stages changes can omit it.
+    """
 
     def __init__(self, call: Invocation, options: Options | None = None, execute: Execute = _no_commands) -> None:
         self.call = call
         self._execute = execute
         self.options = options or Options()
-        self.line = 0  # of the input, for messages; 0 where there are no lines
-        self.wants_wait = False  # a command changed something that the cluster still has to carry out
+        self.line = 0  # The current input line number, for messages, or 0 if there is none.
+        self.wants_wait = False  # A command made a change that the cluster still has to apply.
         self.quits = False
-        self.ask: Callable[[str], str] | None = None  # set by the interactive shell
-        self._home = dict(call.environ)  # the environment without a shadow configuration in use
+        # Asks the user a question. It is set only if there is a terminal.
+        self.ask: Callable[[str], str] | None = None
+        self._home = dict(call.environ)  # The environment at startup, before the session selected a shadow CIB.
         self._backend: Backend | None = None
         self._staged: StagedCib | None = None
 
@@ -71,22 +78,27 @@ class Session:
         return self.backend.live
 
     def cib(self) -> Cib:
-        """The configuration and status as they are in the cluster (or the file) now; staged changes are not in it."""
+        """Return the current configuration and status from the cluster or file, without the staged changes."""
         return self.backend.cib()
 
     def read_text(self, name: str) -> str:
-        """Read the text of a file in the caller's directory, or of standard input. Raises OSError, and CommandFailed for what is no
-        text."""
+        """Read the text of a file relative to the caller's directory, or of standard input for `-`.
+
+        Raises OSError if it cannot be read, and CommandFailed if it is not text.
+        """
         return text_from(self.call.read_file(name), "standard input" if name == "-" else name)
 
     def reopen(self) -> None:
-        """Close the backend, so that the next use opens it anew: the configuration in use is another one, or was changed by other means."""
+        """Close the backend so that its next use opens it again.
+
+        Call this after another configuration was selected, or after the configuration was changed by other means.
+        """
         if self._backend is not None:
             self._backend.close()
         self._backend = None
 
     def use_shadow(self, name: str | None) -> None:
-        """Make commands work on the shadow configuration `name` from now on; with None, on the cluster."""
+        """Make later commands work on the shadow CIB `name`, or on the cluster if `name` is None."""
         environ = {k: v for k, v in self._home.items() if k != "CIB_shadow"}
         if name is not None:
             environ["CIB_shadow"] = name
@@ -97,7 +109,7 @@ class Session:
 
     @property
     def staged(self) -> StagedCib:
-        """The configuration level's work: what is there with the changes that are not committed yet."""
+        """The working copy of the `configure` level: the configuration with the uncommitted changes."""
         if self._staged is None:
             from .configuration import StagedCib
 
@@ -108,7 +120,9 @@ class Session:
         self._staged = None
 
     def note_change(self) -> None:
-        """Note that a command has changed the cluster itself: `-w` waits for it, and what was read before is out of date."""
+        """Record that a command changed the cluster directly: `-w` must wait for it, and the working copy is out of
+        date.
+        """
         self.wants_wait = True
         self.drop_staged()
 
@@ -120,44 +134,50 @@ class Session:
         self.reopen()
 
     def say(self, text: str = "") -> None:
-        """One line (or several) of standard output: the command's result."""
+        """Print one or more lines of the command's result on standard output."""
         self.call.print(text)
 
     def tell(self, text: str) -> None:
-        """One line of it, with names and values of others."""
+        """Print exactly one result line, escaping any line breaks in the untrusted names or values that it contains."""
         self.call.line(text)
 
     def document(self, text: str) -> None:
-        """What is loaded again somewhere: as it is."""
+        """Print text unchanged, because it may be saved and loaded again."""
         self.call.out.write(f"{text}\n")
 
     def info(self, text: str) -> None:
-        """What else was done, as part of the result: standard output, as crmsh has it."""
+        """Report what else a command did. As in crmsh, this goes to standard output as part of the result."""
         self.call.line(f"INFO: {text}")
 
     def warn(self, text: str) -> None:
-        """What is unwise in the configuration: standard output, as crmsh has it."""
+        """Warn about something unwise in the configuration. As in crmsh, this goes to standard output."""
         self.call.line(f"WARNING: {text}")
 
     def note(self, text: str) -> None:
-        """Today's spelling of something old, what a setting puts at risk: standard error, so that scripts that read
-        the output do not stumble over it."""
+        """Print a hint, such as the current spelling of an old name or the risk of a setting.
+
+        It goes to standard error so that it does not disturb scripts that parse the output.
+        """
         self.call.error(f"NOTE: {text}")
 
     def warn_aside(self, text: str) -> None:
-        """A warning that is no part of the result: standard error."""
+        """Print a warning that is not part of the result on standard error."""
         self.call.error(f"WARNING: {text}")
 
     def error(self, text: str, *, line: int | None = None) -> int:
-        """Say what is wrong, and in which line of the input (`line`: another than the present one); gives 1, the exit
-        code to return."""
+        """Print an error with its input line number, and return 1 for use as the exit code.
+
+        `line` overrides the current line number.
+        """
         number = self.line if line is None else line
         place = f"line {number}: " if number and (self.options.batch or line is not None) else ""
         self.call.error(f"ERROR: {place}{text}")
         return 1
 
     def confirm(self, question: str, *, default: bool = False) -> bool:
-        """Yes with `-F`; asked at a terminal; else `default`."""
+        """Ask a yes/no question at the terminal. Return True without asking for `-F`, and `default` if there is no
+        terminal.
+        """
         if self.options.force:
             return True
         if self.ask is None:
@@ -170,14 +190,14 @@ class Session:
                 return answer.startswith("y")
             self.warn(
                 f"{answer!r} is neither yes nor no"
-            )  # a command, perhaps: staged changes are not thrown away for it
+            )  # The answer may be a command typed by mistake, which must not discard staged changes.
 
     def usage(self, text: str) -> CommandFailed:
-        """The failure to raise when the words behind a command make no sense."""
+        """Return the exception to raise when a command's arguments are invalid."""
         return CommandFailed(Exit.USAGE, f"usage: {text}")
 
     def command(self, name: str, *args: str, stdin: bytes = b"") -> int:
-        """Run one of the cluster commands (`crm_mon`, ...) with this session's streams; gives its exit code."""
+        """Run a cluster command (`crm_mon`, ...) with this session's streams, and return its exit code."""
         call = self.call.derived(name, list(args))
         call.read_input = lambda: stdin
         code = self._execute(call)
@@ -185,12 +205,15 @@ class Session:
         return code
 
     def run(self, name: str, *args: str) -> int:
-        """The same with the shell's own exit code: 0, or 1 where it failed."""
+        """Run a cluster command like `command`, but return the shell's exit code: 0, or 1 on any failure."""
         return 0 if self.command(name, *args) == 0 else 1
 
     def output_of(self, name: str, *args: str, stdin: bytes = b"", at_home: bool = False) -> tuple[int, str, str]:
-        """`command` with its output caught: exit code, standard output, standard error. `at_home`: on the cluster (or
-        file) behind the shadow configuration; which one is in use is still known."""
+        """Run a cluster command like `command`, and return its exit code, standard output and standard error.
+
+        With `on_base_cib`, it gets the session's original environment, and so the cluster or file behind the shadow
+        CIB. `CIB_shadow` still names the shadow CIB in use.
+        """
         out, err = io.StringIO(), io.StringIO()
         call = self.call.derived(name, list(args), out=out, err=err)
         if at_home:
@@ -202,7 +225,10 @@ class Session:
 
 
 def text_from(data: bytes, source: str) -> str:
-    """Decode the text of a file. Raises CommandFailed. What is not UTF-8 may stand in a comment, so it is not refused here."""
+    """Decode the contents of a file. Raises CommandFailed if they are not text.
+
+    Invalid UTF-8 is not refused here, because it may be inside a comment.
+    """
     try:
         return saved_text.decoded(data, errors="surrogateescape")
     except saved_text.NotText as error:
@@ -210,7 +236,9 @@ def text_from(data: bytes, source: str) -> str:
 
 
 def terminal_ask(question: str) -> str:
-    """Ask at the terminal, for the shell in its own process. Returns the answer; "" at the end of input."""
+    """Ask a question at the terminal when the shell runs in its own process. Return the answer, or "" at the end of
+    input.
+    """
     sys.stdout.write(question)
     sys.stdout.flush()
     return sys.stdin.readline()

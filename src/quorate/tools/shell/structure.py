@@ -1,9 +1,10 @@
-"""Taking objects out of a configuration, renaming and regrouping them: what happens to containers, constraints, tags.
+"""Find, delete, rename and regroup configuration objects, and keep containers, constraints and tags consistent.
 
-Works on a `<configuration>` element in place. Every function gives the notes of what else it changed ("modified
-location:l from a to g", "hanging order:o deleted"), for people to read. Decided here as crmsh does it: the constraints of
-a container that is dissolved pass to its first member; constraints and templates' users go with what they refer to.
-How objects are put in is decided in `putting`.
+The functions change a `<configuration>` element in place. They return notes for the user about anything else that they
+changed ("modified location:l from a to g", "hanging order:o deleted").
+
+As in crmsh, the constraints of a dissolved container pass to its first member, and constraints and the users of a
+template are deleted with the object that they refer to. Adding objects is done in `putting`.
 """
 
 from __future__ import annotations
@@ -30,11 +31,15 @@ from .language.lexer import LanguageError
 from .language.lexer import did_you_mean as did_you_mean
 
 _REFERENCES = ("rsc", "with-rsc", "first", "then")
-MERGED = ("node", "property", "rsc_defaults", "op_defaults")  # a further line adds to what is there
+# For these kinds of object, a further line is merged into the existing object.
+MERGED = ("node", "property", "rsc_defaults", "op_defaults")
 
 
 def find(configuration: Element, name: str) -> Object | None:
-    """The object of that id (a node by its name or id). A resource goes before a node of the same name."""
+    """Return the object with the id `name`, or None.
+
+    A node matches by its name or its id. A resource takes precedence over a node of the same name.
+    """
     node = None
     for found in objects(configuration):
         if found.keyword == "node":
@@ -46,7 +51,7 @@ def find(configuration: Element, name: str) -> Object | None:
 
 
 def suggestion(configuration: Element, name: str, tags: Iterable[str] = ()) -> str:
-    """`; did you mean x?`, or nothing."""
+    """Return `; did you mean x?` for a misspelled id, or "". `tags` limits the candidates to those element types."""
     wanted = tuple(tags)
     known = [each.id for each in objects(configuration) if not wanted or each.element.tag in wanted]
     return did_you_mean(name, known)
@@ -60,6 +65,7 @@ def require(configuration: Element, name: str, tags: Iterable[str] = ()) -> Obje
 
 
 def section(configuration: Element, name: str) -> Element:
+    """Return the named section of the configuration, creating it if it is missing."""
     found = configuration.find(name)
     return found if found is not None else etree.SubElement(configuration, name)
 
@@ -75,6 +81,7 @@ def check_id(kind: ObjectKind, name: str) -> None:
 
 
 def detached(element: Element) -> Element:
+    """Remove `element` from its parent, if it has one, and return it."""
     parent = element.getparent()
     if parent is not None:
         parent.remove(element)
@@ -82,7 +89,7 @@ def detached(element: Element) -> Element:
 
 
 def member_for(configuration: Element, container: Element, member: Object | None, name: str, into: str) -> Object:
-    """The resource that was found under a name, if it can join the container. LanguageError."""
+    """Return `member`, the result of looking up `name`, if it can join the container. Raises LanguageError otherwise."""
     allowed = ("primitive",) if container.tag in ("group", "bundle") else ("primitive", "group")
     if member is None:
         raise LanguageError(f"{into}: there is no resource {name}{suggestion(configuration, name, RESOURCE_TAGS)}")
@@ -111,7 +118,7 @@ def refers_to(constraint: Element, name: str) -> bool:
 
 
 def rename_references(named: Iterable[Element], old: str, new: str, *, sets: bool = True) -> list[str]:
-    """Rename a resource in these constraints; with `sets` also in resource sets."""
+    """Rename a resource in the given constraints, and return notes. With `sets`, also rename it in resource sets."""
     notes = []
     for constraint in named:
         found = False
@@ -134,8 +141,10 @@ def _label(constraint: Element) -> str:
 
 
 def name_once(constraint: Element, name: str) -> None:
-    """A resource that stands for several members is named once, in the last of its places; a constraint of it with
-    itself says nothing and goes."""
+    """Keep only the last reference to `name` in a constraint, after a container has replaced several of its members.
+
+    A constraint that now relates the resource only to itself is removed.
+    """
     references = [each for each in constraint.iter("resource_ref") if each.get("id") == name]
     for reference in references[:-1]:
         _drop_reference(reference)
@@ -148,7 +157,9 @@ def name_once(constraint: Element, name: str) -> None:
 
 
 def _drop_reference(reference: Element) -> None:
-    """Out of its set; a set of one needs no order, an empty one goes."""
+    """Remove a reference from its resource set. A set with one resource left loses `sequential`, and an empty set is
+    removed.
+    """
     holder = reference.getparent()
     assert holder is not None
     holder.remove(reference)
@@ -161,7 +172,7 @@ def _drop_reference(reference: Element) -> None:
 
 
 def _is_pointless(constraint: Element) -> bool:
-    """A colocation or order of one resource, any constraint of none."""
+    """Return True if a set constraint has no resource left, or is a colocation or order with only one."""
     if any(constraint.get(a) is not None for a in (*_REFERENCES, "rsc-pattern")):
         return False
     left = len(list(constraint.iter("resource_ref")))
@@ -169,8 +180,10 @@ def _is_pointless(constraint: Element) -> bool:
 
 
 def _simplify(constraint: Element) -> None:
-    """Sets of which two resources are left are written without sets. In a colocation set the later one follows the
-    earlier one, so that they change places."""
+    """Rewrite a colocation or order whose sets hold only two resources as a constraint without sets.
+
+    In a colocation set the later resource follows the earlier one, so the two are swapped.
+    """
     names = {"rsc_colocation": ("rsc", "with-rsc", "role"), "rsc_order": ("first", "then", "action")}.get(
         str(constraint.tag)
     )
@@ -195,7 +208,10 @@ def _simplify(constraint: Element) -> None:
 
 
 def rename(configuration: Element, old: str, new: str) -> list[str]:
-    """A new id for an object, in everything that names it. Access rights that name it stand in the way."""
+    """Give an object a new id, update the references to it, and return notes.
+
+    ACL permissions that refer to the object are not updated, and can block the change.
+    """
     found = require(configuration, old)
     if found.keyword == "node":
         raise LanguageError(f"{old} is a node; nodes cannot be renamed here")
@@ -221,7 +237,7 @@ def rename(configuration: Element, old: str, new: str) -> list[str]:
 
 
 def _rename_parts(configuration: Element, element: Element, old: str, new: str) -> None:
-    """The ids that were made of the old one: whoever gets that name next needs them for itself."""
+    """Rename the child ids that were derived from the old id, so that a later object with that name can use them."""
     taken = kinds.taken_ids(configuration)
     changed: dict[str, str] = {}
     for part in _parts(element):
@@ -237,7 +253,9 @@ def _rename_parts(configuration: Element, element: Element, old: str, new: str) 
 
 
 def _parts(element: Element) -> Iterator[Element]:
-    """What is below an element and has no name of its own."""
+    """Yield the descendants of `element` that belong to it, leaving out member resources and references to other
+    objects.
+    """
     for child in element.iterchildren(etree.Element):
         if child.tag not in RESOURCE_TAGS and child.tag not in kinds.REFERENCES:
             yield child
@@ -245,7 +263,10 @@ def _parts(element: Element) -> Iterator[Element]:
 
 
 def _rename_moves(configuration: Element, old: str, new: str) -> None:
-    """`crm resource move`, `ban` and `clear` find their constraints by ids made of the resource's."""
+    """Rename the `cli-prefer-` and `cli-ban-` constraints of a renamed resource.
+
+    `crm resource move`, `ban` and `clear` find these constraints by ids that are derived from the resource's id.
+    """
     taken = kinds.taken_ids(configuration)
     for constraint in constraints(configuration):
         id = constraint.get("id") or ""
@@ -263,7 +284,10 @@ def _rename_moves(configuration: Element, old: str, new: str) -> None:
 
 
 def delete(configuration: Element, names: Iterable[str]) -> list[str]:
-    """All of them, with what cannot be without them. LanguageError for an unknown one; nothing is changed then."""
+    """Delete the named objects and everything that depends on them, and return notes.
+
+    Raises LanguageError for an unknown name, in which case nothing is changed.
+    """
     chosen = [require(configuration, name) for name in dict.fromkeys(names)]
     notes: list[str] = []
     for found in chosen:
@@ -277,10 +301,11 @@ def _is_below(configuration: Element, element: Element) -> bool:
 
 
 def _remove(configuration: Element, found: Object, chosen: set[str]) -> list[str]:
+    """Remove one object and whatever cannot exist without it, and return notes."""
     element = found.element
     notes: list[str] = []
     parent = element.getparent()
-    if parent is not None and parent.tag in CLONES:  # a clone is nothing without what it clones
+    if parent is not None and parent.tag in CLONES:  # A clone cannot exist without its resource.
         notes += _dissolve(configuration, parent)
     if element.tag in CONTAINERS:
         notes += _dissolve(configuration, element, keep=True)
@@ -307,8 +332,11 @@ def _remove(configuration: Element, found: Object, chosen: set[str]) -> list[str
 
 
 def _dissolve(configuration: Element, container: Element, *, keep: bool = False) -> list[str]:
-    """Members stand alone; the first one gets the container's constraints, resource sets lose it. `keep`: the empty
-    container stays for the caller to remove."""
+    """Turn the members of a container into top-level resources, remove the container, and return notes.
+
+    The first member inherits the container's constraints, while resource sets just lose the container. With `keep`, the
+    empty container is left for the caller to remove.
+    """
     inside = members(container)
     name = container.get("id") or ""
     notes: list[str] = []
@@ -324,7 +352,11 @@ def _dissolve(configuration: Element, container: Element, *, keep: bool = False)
 
 
 def _hanging(configuration: Element, name: str) -> list[str]:
-    """Constraints without the resource that is gone, or without anything left: deleted, else only mended."""
+    """Remove the deleted resource `name` from tags and constraints, and return notes.
+
+    A constraint is deleted if it names the resource directly or has too few resources left. Otherwise it is only
+    updated.
+    """
     notes = _untag(configuration, name)
     for constraint in list(constraints(configuration)):
         if not refers_to(constraint, name):
@@ -343,6 +375,7 @@ def _hanging(configuration: Element, name: str) -> list[str]:
 
 
 def _untag(configuration: Element, name: str) -> list[str]:
+    """Remove `name` from all tags, delete the tags that are then empty, and return notes."""
     notes = []
     for tag in list(configuration.iterfind("tags/tag")):
         for reference in tag.findall("obj_ref"):
@@ -357,7 +390,7 @@ def _untag(configuration: Element, name: str) -> list[str]:
 
 
 def erase(configuration: Element) -> None:
-    """Everything but the nodes; sections stay, the topology goes."""
+    """Remove everything except the nodes. The empty sections stay, but the fencing topology is removed."""
     for part in list(configuration):
         if part.tag == "fencing-topology":
             configuration.remove(part)
@@ -367,7 +400,7 @@ def erase(configuration: Element) -> None:
 
 
 def erase_nodes(configuration: Element) -> None:
-    """The nodes, and nothing else."""
+    """Remove all nodes, and nothing else."""
     for child in list(section(configuration, "nodes")):
         section(configuration, "nodes").remove(child)
 

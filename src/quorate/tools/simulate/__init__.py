@@ -1,1 +1,3 @@
-"""The parts of crm_simulate that others use too: pretended events, a transition that is played through, and how it is shown."""
+"""The parts of `crm_simulate` that other tools also use: injecting events, simulating a transition, and showing the
+result.
+"""

@@ -1,4 +1,7 @@
-"""Plays a transition on a copy of the CIB: every action succeeds (or fails as asked), its result goes into the status."""
+"""Simulated execution of a transition graph on a copy of the CIB, for crm_simulate.
+
+Every action succeeds unless it was asked to fail, and its result is recorded in the status section.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +17,12 @@ from quorate.model.graph import Action, ActionKind, Graph, Synapse
 from quorate.model.values import add_scores, parse_score, score_text
 
 FEATURE_SET = "3.20.0"
-UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"  # as simulated histories have it: entries of theirs sort among ours
+# the UUID that simulated operation histories use, so that their entries sort together with ours
+UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 
 
 class FailedAction(msgspec.Struct, frozen=True):
-    """An action that is to fail, from --op-fail: KEY@NODE=RC."""
+    """An action that must fail in the simulation, as given by `--op-fail KEY@NODE=RC`."""
 
     key: str
     node: str
@@ -26,7 +30,9 @@ class FailedAction(msgspec.Struct, frozen=True):
 
 
 def history_name(action: Action) -> str:
-    """The name that the operation's key begins with: what the history knows the resource as."""
+    """Return the resource name at the start of the action's operation key. The operation history knows the resource by
+    this name.
+    """
     task = action.operation
     if task in ("notify", "notified") and "CRM_meta_notify_type" in action.attributes:
         task = (
@@ -42,7 +48,9 @@ def history_name(action: Action) -> str:
 
 
 def _digest(action: Action, interval: int) -> str:
-    """The digest of an action, as the executor records it: the agent's parameters, and for recurring operations the timeout."""
+    """Return the digest that the executor would record. It covers the agent's parameters and, for a recurring
+    operation, the timeout.
+    """
     pairs = {name: value for name, value in action.attributes.items() if not name.startswith("CRM_meta_")}
     pairs.pop("pcmk_external_ip", None)
     if interval:
@@ -51,7 +59,10 @@ def _digest(action: Action, interval: int) -> str:
 
 
 class Execution:
-    """Carries out a transition in a CIB, without running anything. `root` is changed in place. `say` gets a line for each action."""
+    """Applies the results of a transition to a CIB, without running any agent.
+
+    `root` is modified in place. `print_line` is called with one line for each action.
+    """
 
     def __init__(
         self,
@@ -68,16 +79,17 @@ class Execution:
         self.status = status
         self.known = {rsc.id for rsc in ws.all_resources} | {rsc.history_id for rsc in ws.all_resources}
         self.call_id = 0
-        self.events: list[
-            tuple[str, dict[str, str], str]
-        ] = []  # what was done: tag and attributes in XML, line in text
+        # What was executed, one entry per event: XML tag, XML attributes, and the line for the text output.
+        self.events: list[tuple[str, dict[str, str], str]] = []
 
     def _tell(self, tag: str, text: str, **attributes: str | None) -> None:
         self.events.append((tag, {name: value for name, value in attributes.items() if value is not None}, text))
         self.say(f"  * {text}")
 
     def run(self, graph: Graph) -> bool:
-        """Rounds over the synapses until none is ready. True when the graph completed."""
+        """Execute the synapses in passes until none is ready. Return whether the whole graph completed without a
+        failure.
+        """
         done: set[int] = set()
         failed = False
         waiting: list[Synapse] = list(graph.synapses)
@@ -99,6 +111,7 @@ class Execution:
         return not waiting and not failed
 
     def _act(self, action: Action) -> bool:
+        """Simulate one action, and return whether it succeeded."""
         if action.kind is ActionKind.PSEUDO:
             where = f" on {action.node}" if action.node else ""
             self._tell("pseudo_action", f"Pseudo action:   {action.key}{where}", node=action.node, task=action.key)
@@ -151,6 +164,7 @@ class Execution:
         return ok
 
     def _node_state(self, name: str) -> etree._Element:
+        """Return the node's `node_state` element. If there is none, create one, which shows a cluster node as online."""
         node = self.ws.node_by_name.get(name)
         for element in self.status.iterfind("node_state"):
             if element.get("uname") == name or node is not None and element.get("id") == node.id:
@@ -168,6 +182,7 @@ class Execution:
         return element
 
     def _lrm_resource(self, state: etree._Element, action: Action) -> etree._Element:
+        """Return the `lrm_resource` element of the action's resource under `state`, creating it if necessary."""
         lrm = state.find("lrm")
         if lrm is None:
             lrm = etree.SubElement(state, "lrm", {"id": state.get("id") or ""})
@@ -175,7 +190,7 @@ class Execution:
         if resources is None:
             resources = etree.SubElement(lrm, "lrm_resources")
         for name in (history_name(action), action.resource):
-            for element in reversed(resources):  # of a resource that a history names twice, the last
+            for element in reversed(resources):  # if the history lists a resource twice, use the last entry
                 if element.get("id") == name:
                     return element
         element = etree.SubElement(resources, "lrm_resource", {"id": str(action.resource)})
@@ -186,14 +201,17 @@ class Execution:
         return element
 
     def record(self, node: str, action: Action, rc: int, target: int, ok: bool, reason: str) -> None:
-        """The action's result into the history of `node`; a failure also into its own entry and the fail count."""
+        """Record the action's result in the operation history of `node`. A failure also gets a `last_failure` entry and
+        raises the fail count.
+        """
         task, interval = action.operation, int(action.attributes.get("CRM_meta_interval", "0") or 0)
         if not interval:
             interval = int(action.key.rpartition("_")[2]) if action.key.rpartition("_")[2].isdecimal() else 0
         state = self._node_state(node)
         element = self._lrm_resource(state, action)
         name = str(element.get("id"))
-        if task in ("reload", "reload-agent"):  # recorded as what it shows: that the resource runs with its parameters
+        # recorded as what it proves: the resource runs with its current parameters
+        if task in ("reload", "reload-agent"):
             task = "start" if ok else "monitor"
         if interval or task in ("migrate_to", "migrate_from"):
             identifiers = [f"{name}_{task}_{interval}"]
@@ -230,7 +248,7 @@ class Execution:
                     "exec-time": "0",
                 },
             )
-            if action.attributes:  # an injected result knows no parameters
+            if action.attributes:  # an injected result has no parameters
                 op.set("op-digest", _digest(action, interval))
             for source in ("migrate_source", "migrate_target"):
                 value = action.attributes.get(f"CRM_meta_{source}")
@@ -240,6 +258,7 @@ class Execution:
             self._count_failure(state, node, name, task, interval)
 
     def _count_failure(self, state: etree._Element, node: str, name: str, task: str, interval: int) -> None:
+        """Increment the fail count of an operation, and set the time of its last failure."""
         transient = state.find("transient_attributes")
         if transient is None:
             transient = etree.SubElement(state, "transient_attributes", {"id": state.get("id") or ""})
@@ -264,6 +283,9 @@ class Execution:
             )
 
     def _fence(self, action: Action) -> None:
+        """Simulate fencing. Unless the action is "on", mark the node as down and clear its history and transient
+        attributes.
+        """
         operation = action.attributes.get("CRM_meta_stonith_action", "reboot")
         self._tell("fencing_action", f"Fencing {action.node} ({operation})", target=action.node, op=operation)
         if operation == "on" or action.node is None:

@@ -1,7 +1,7 @@
-"""Events that crm_simulate is asked to pretend: applied to the input, and told as text or XML.
+"""Synthetic events for crm_simulate: they are injected into the input CIB and reported as text or XML.
 
-They are applied in one order whatever the order of the options: quorum and watchdog, nodes up, down and failing, tickets,
-and operations last, since those are read with the nodes as they are then.
+Events are applied in a fixed order, regardless of the order of the options: quorum and watchdog, then nodes (up, down,
+failing), then tickets. Operations come last, because they are interpreted against the resulting node states.
 """
 
 from __future__ import annotations
@@ -19,11 +19,13 @@ from quorate.tools.failure import CommandFailed, Exit
 from .execution import Execution, FailedAction
 
 _INJECTION = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
+# Option -> (XML action, message template).
 _NODE = {
     "node-up": ("Online", "Bringing node {} online"),
     "node-down": ("Offline", "Taking node {} offline"),
     "node-fail": ("Failing", "Failing node {}"),
 }
+# Option -> (ticket attribute, its new value, XML action, message template).
 _TICKET = {
     "ticket-grant": ("granted", "true", "Granting", "Granting ticket {}"),
     "ticket-revoke": ("granted", "false", "Revoking", "Revoking ticket {}"),
@@ -34,7 +36,11 @@ ORDER = ("quorum", "watchdog", *_NODE, *_TICKET, "op-inject")
 
 
 class Event(msgspec.Struct, frozen=True):
-    """One thing that was done. `tag` and `attributes` are its XML; quorum and watchdog stand in the parent's attributes."""
+    """One modification that was made to the input.
+
+    `tag` and `attributes` describe its XML element. Quorum and watchdog events have an empty tag, and their attributes
+    go on the parent element.
+    """
 
     tag: str
     attributes: dict[str, str]
@@ -42,7 +48,7 @@ class Event(msgspec.Struct, frozen=True):
 
 
 def parse_failure(text: str) -> FailedAction:
-    """CommandFailed(USAGE) on what is not RESOURCE_TASK_INTERVALMS@NODE=RC."""
+    """Parse RESOURCE_TASK_INTERVALMS@NODE=RC. Raises CommandFailed(USAGE) if the text has another form."""
     match = _INJECTION.match(text)
     if match is None:
         raise CommandFailed(
@@ -52,7 +58,9 @@ def parse_failure(text: str) -> FailedAction:
 
 
 def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[Event]:
-    """Apply every event among the options to `root`. Raises CommandFailed for what names nothing."""
+    """Apply all events among the options `items` to `root`, and return them. Raises CommandFailed for an unknown node
+    or resource.
+    """
     told: list[Event] = []
     for key, value in sorted(
         ((key, value) for key, value in items if key in ORDER), key=lambda item: ORDER.index(item[0])
@@ -89,7 +97,14 @@ def _watchdog(root: etree._Element, value: str) -> None:
 
 
 def _node(root: etree._Element, key: str, name: str) -> None:
-    """Up: a member that is online. Down: left, nothing runs there. Failing: gone without a word, what ran may still run."""
+    """Change a node's state as the option `key` requests.
+
+    node-up: the node is an online member.
+
+    node-down: the node has left cleanly, and nothing runs on it.
+
+    node-fail: the node was lost unexpectedly, and its resources may still be running.
+    """
     state = _state(root, name)
     if state is None:
         if key != "node-up":
@@ -113,13 +128,14 @@ def _node(root: etree._Element, key: str, name: str) -> None:
 
 
 def _configure_node(root: etree._Element, identifier: str, name: str) -> None:
-    """A node that joins is one of the cluster's from then on."""
+    """Add a joining node to the `nodes` section, unless it is already listed."""
     nodes = root.find("configuration/nodes")
     if nodes is not None and all(name != node.get("uname") and identifier != node.get("id") for node in nodes):
         etree.SubElement(nodes, "node", {"id": identifier, "uname": name})
 
 
 def _state(root: etree._Element, name: str) -> etree._Element | None:
+    """Return the node's `node_state` element, creating it for a configured node. Return None for an unknown node."""
     status = _status(root)
     for element in status.iterfind("node_state"):
         if element.get("uname") == name:
@@ -142,6 +158,7 @@ def _ticket(root: etree._Element, identifier: str, name: str, value: str) -> Non
 
 
 def _operation(root: etree._Element, text: str, now: int) -> list[Event]:
+    """Record the operation result that `--op-inject` specifies in `text`, and return the resulting events."""
     failure = parse_failure(text)
     match = _INJECTION.match(text)
     assert match is not None

@@ -1,4 +1,6 @@
-"""The cluster as crm_simulate shows it, before and after a transition: as crm_mon does, a level deeper."""
+"""The cluster status that crm_simulate prints before and after a transition. It is crm_mon's output, indented by one
+more level.
+"""
 
 from __future__ import annotations
 
@@ -19,17 +21,21 @@ def _shown(sections: set[str]) -> ShownParts:
 
 
 def add_elements(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
-    """The same as XML, under a new element `tag`."""
+    """Add the cluster status as XML to `root`, under a new element named `tag`."""
     status = ClusterStatus(ws=ws, now=now, reply=None, shown=_shown({*sections, "failures"}))
     holder = etree.SubElement(root, tag)
     monitor_xml.fill(holder, status)
-    if (summary := holder.find("summary")) is not None:  # that there is no DC: the schema has no place for it here
+    # the summary only says that there is no DC, and the schema does not allow it here
+    if (summary := holder.find("summary")) is not None:
         holder.remove(summary)
 
 
 def lines(ws: WorkingSet, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
-    """The lines of the cluster's status. `sections`: of "nodes", "resources", "attributes", "failcounts". `with_notices`: what is disabled,
-    blocked or unmanaged."""
+    """Yield the cluster status as lines of text.
+
+    `sections` is a subset of "nodes", "resources", "attributes" and "failcounts". With `with_notices`, notices about
+    disabled, blocked and unmanaged resources come first.
+    """
     if with_notices:
         yield from _notices(ws)
     status = ClusterStatus(ws=ws, now=now, reply=None, shown=_shown(sections))
@@ -70,6 +76,7 @@ def _notices(ws: WorkingSet) -> Iterator[str]:
 
 
 def _count(rsc: Resource) -> tuple[int, int, int]:
+    """Return the number of primitive instances in a resource as (total, disabled, blocked)."""
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         parts = [
             part

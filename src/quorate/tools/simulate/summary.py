@@ -1,4 +1,5 @@
-"""What a transition will do: a line for each resource and node (crm_simulate's "Transition Summary"), or a graph for graphviz.
+"""Descriptions of what a transition will do: crm_simulate's "Transition Summary", with a line per resource and node,
+and Graphviz graphs.
 
 Source: crm_simulate's output on its own regression cases.
 """
@@ -26,7 +27,10 @@ class SummaryLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def node_changes(ws: WorkingSet) -> list[Sentence]:
-    """Fencings, newest decision first. (A shutdown shows in what it stops.)"""
+    """Return a message for each scheduled fencing action, the most recently scheduled first.
+
+    Node shutdowns are not listed. They show up as the resource stops that they cause.
+    """
     found: list[Sentence] = []
     for action in reversed(ws.actions):
         if action.rsc is not None or action.flags & OPTIONAL or action.node is None:
@@ -47,6 +51,7 @@ def node_changes(ws: WorkingSet) -> list[Sentence]:
 
 
 def resource_changes(ws: WorkingSet) -> list[SummaryLine]:
+    """Return the summary lines of all resources that the transition changes."""
     found: list[SummaryLine] = []
     for rsc in ws.resources:
         _walk(rsc, found)
@@ -54,7 +59,7 @@ def resource_changes(ws: WorkingSet) -> list[SummaryLine]:
 
 
 def lines(ws: WorkingSet) -> list[str]:
-    """The whole summary. Columns are as wide as Pacemaker makes them while it goes through the list."""
+    """Return the whole summary as lines. Column widths grow while the list is traversed, exactly as in Pacemaker."""
     changes = resource_changes(ws)
     name_width = detail_width = 5
     for change in changes:
@@ -68,6 +73,7 @@ def lines(ws: WorkingSet) -> list[str]:
 
 
 def _walk(rsc: Resource, found: list[SummaryLine]) -> None:
+    """Append the summary lines of all primitives in `rsc` to `changes`."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         _primitive(rsc, found)
         return
@@ -82,6 +88,7 @@ def _walk(rsc: Resource, found: list[SummaryLine]) -> None:
 
 
 def _first(rsc: Resource, node: Node | None, task: str) -> Action | None:
+    """Return the resource's action for `task`, or None. If `node` is given, actions on other nodes are ignored."""
     if node is None:
         actions = find_actions(rsc, op_key(rsc.id, task))
     else:
@@ -104,6 +111,10 @@ def _item(
     action: Action | None,
     source: Action | None,
 ) -> None:
+    """Append the summary line for `action` to `changes`, unless `action` is None.
+
+    The reason is taken from `reason_action`, which defaults to `action`.
+    """
     if action is None:
         return
     if source is None:
@@ -146,6 +157,9 @@ def _item(
 
 
 def _primitive(rsc: Resource, found: list[SummaryLine]) -> None:
+    """Work out what happens to a primitive (start, stop, move, recover and so on), and append its summary lines to
+    `changes`.
+    """
     following = rsc.assigned
     current = active_node(rsc)[0]
     if not rsc.managed or (current is None and following is None):
@@ -205,12 +219,12 @@ def _primitive(rsc: Resource, found: list[SummaryLine]) -> None:
 
 
 def _label(text: str) -> str:
-    """Within quotation marks of graphviz."""
+    """Escape a text for use inside a quoted Graphviz string."""
     return text.replace("\\", "\\\\").replace('"', '\\"')
 
 
 def dot(done: Schedule) -> str:
-    """The graph for graphviz."""
+    """Return the transition graph in Graphviz's dot format."""
     rows = [' digraph "g" {']
     names: dict[int, str] = {}
     for synapse in done.graph.synapses:
@@ -227,7 +241,7 @@ def dot(done: Schedule) -> str:
 
 
 def dot_of_all(ws: WorkingSet) -> str:
-    """Every action and relation, also what is not part of the transition (dashed)."""
+    """Return all actions and orderings in dot format. Those that are not part of the transition are dashed."""
     rows = [' digraph "g" {']
     edges: list[str] = []
 

@@ -1,6 +1,8 @@
-"""The timetable of a transition: when each action of an agent would begin and end, if every action begins as soon as it may.
+"""Estimates when each resource action of a transition would start and finish, if every action starts as early as its
+orderings allow.
 
-Times are those that the agents needed last on these nodes, by the status section; else `ASSUMED_MS`.
+Durations are the execution times that the status section last recorded on the nodes. An action without a record takes
+`ASSUMED_MS`.
 """
 
 from __future__ import annotations
@@ -15,30 +17,32 @@ FENCING_MS = 5_000
 
 
 class Timetable:
-    """When the operations of a transition begin and end, in milliseconds from its beginning. The instances of an anonymous clone have one
-    name."""
+    """The start and end times of a transition's operations, in milliseconds from the start of the transition.
+
+    All instances of an anonymous clone share one resource name.
+    """
 
     def __init__(self, graph: Graph, ws: WorkingSet) -> None:
-        self._runs: list[tuple[str, str, int, int]] = []  # resource, operation, beginning, end
+        self._runs: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
         durations = _durations(ws)
         over: dict[int, int] = {}
         waiting = list(graph.synapses)
         while ready := [
             synapse for synapse in waiting if all(each in over for each in synapse.inputs)
-        ]:  # nobody passes a loop
+        ]:  # synapses in a dependency loop never become ready
             for synapse in ready:
                 at = max((over[each] for each in synapse.inputs), default=0)
                 for action in synapse.actions:
                     over[action.id] = at + _duration(action, durations)
                     if (
                         action.resource is not None and action.kind is ActionKind.RESOURCE
-                    ):  # a group's own are points in the order
+                    ):  # a group's own actions are only ordering points
                         self._runs.append((action.resource, action.operation, at, over[action.id]))
             passed = {synapse.id for synapse in ready}
             waiting = [synapse for synapse in waiting if synapse.id not in passed]
 
     def first_beginnings(self, operations: Collection[str]) -> dict[str, int]:
-        """The time at which the first of these operations begins, by resource."""
+        """Return, for each resource, the time at which the first of its `operations` starts."""
         found: dict[str, int] = {}
         for resource, operation, at, _ in self._runs:
             if operation in operations:
@@ -46,7 +50,7 @@ class Timetable:
         return found
 
     def last_ends(self, operations: Collection[str]) -> dict[str, int]:
-        """The time at which the last of these operations is over, by resource."""
+        """Return, for each resource, the time at which the last of its `operations` finishes."""
         found: dict[str, int] = {}
         for resource, operation, _, at in self._runs:
             if operation in operations:
@@ -55,7 +59,7 @@ class Timetable:
 
 
 def _durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
-    """The longest recorded durations in milliseconds, by resource and operation."""
+    """Return the longest recorded duration in milliseconds for each resource and operation."""
     found: dict[tuple[str, str], int] = {}
     for resource in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         for record in resource.iterchildren("lrm_rsc_op"):

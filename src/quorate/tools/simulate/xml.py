@@ -1,4 +1,7 @@
-"""crm_simulate's output as XML (`--output-as=xml`): status, modifications, scores, actions, transition, revised status."""
+"""Builds crm_simulate's XML output (`--output-as=xml`): the modifications, scores, actions and transition.
+
+The elements for the initial and the revised cluster status come from the module `status`.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,7 @@ _ROLES = ("Promoted", "Unpromoted", "Started", "Stopped")
 
 
 def add_modifications(root: Element, events: Iterable[Event]) -> None:
+    """Add a `modifications` element for the injected events, if there are any."""
     holder: Element | None = None
     for event in events:
         if holder is None:
@@ -35,6 +39,7 @@ def add_modifications(root: Element, events: Iterable[Event]) -> None:
 
 
 def add_scores(root: Element, done: Schedule, scores: bool, utilization: bool) -> None:
+    """Add the allocation scores, the utilization, or both. At least one of `scores` and `utilization` must be true."""
     names = {(True, False): "allocations", (False, True): "utilizations", (True, True): "allocations_utilizations"}
     holder = etree.SubElement(root, names[scores, utilization])
     for line in in_sequence(done):
@@ -54,7 +59,7 @@ def add_scores(root: Element, done: Schedule, scores: bool, utilization: bool) -
 
 
 def in_sequence(done: Schedule) -> Iterator[str | Room]:
-    """Scores and utilization as they came about."""
+    """Yield the score lines and the utilization entries, merged in the order in which the scheduler produced them."""
     rooms = iter(done.rooms)
     room = next(rooms, None)
     for position, line in enumerate([*done.scores, None]):
@@ -66,12 +71,14 @@ def in_sequence(done: Schedule) -> Iterator[str | Room]:
 
 
 def _amounts(element: Element, room: Room) -> None:
+    """Add a child element for each utilization attribute whose name is a valid XML tag."""
     for name, value in room.amounts:
         if re.fullmatch(r"[A-Za-z_][\w.-]*", name):
             etree.SubElement(element, name).text = str(value)
 
 
 def _score(holder: Element, line: str) -> None:
+    """Convert a line with an allocation or promotion score to an element. Other lines are ignored."""
     match = _SCORE.match(line)
     if match is not None:
         etree.SubElement(
@@ -88,6 +95,7 @@ def _score(holder: Element, line: str) -> None:
 
 
 def add_actions(root: Element, ws: WorkingSet) -> None:
+    """Add the transition summary as an `actions` element."""
     holder = etree.SubElement(root, "actions")
     for fencing in simulate_summary.node_changes(ws):
         told = {name: in_words(field) for name, field in fencing.fields.items() if isinstance(field, (Sentence, str))}
@@ -110,7 +118,9 @@ def add_actions(root: Element, ws: WorkingSet) -> None:
 
 
 def places(action: str, details: str) -> list[tuple[str, str]]:
-    """The details of a summary line as attributes: roles, and the node, or where from and where to."""
+    """Convert the details of a summary line to XML attributes: the roles, and either the node or the source and
+    destination.
+    """
     left, arrow, right = details.partition(" -> ")
     role, node = _role_and_node(left)
     found = [("role", role)] if role else []
@@ -132,6 +142,7 @@ def _role_and_node(text: str) -> tuple[str, str]:
 
 
 def add_transition(root: Element, events: Iterable[tuple[str, dict[str, str], str]]) -> None:
+    """Add a `transition` element with a child for each event of the simulated execution."""
     holder = etree.SubElement(root, "transition")
     for tag, attributes, _ in events:
         etree.SubElement(holder, tag, attributes)

@@ -1,4 +1,8 @@
-"""Who may use the volumes of a set: a list of clients, and a password for iSCSI (CHAP). Both change while clients work."""
+"""Access control for the volumes of a storage set: the list of allowed clients, and the iSCSI (CHAP) password.
+
+This implements `quorate storage clients` and `password`. Both settings can be changed while clients are connected. A
+volume's "front" is the `VolumeFront` resource that exports it by iSCSI.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +33,12 @@ from .wanted import refused
 
 _INITIATOR = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
 _USER = lazy_pattern(r"[!-~]{1,255}")
-_PASSWORD = lazy_pattern(r"[!-~]{12,255}")  # as the agent VolumeFront takes it
+_PASSWORD = lazy_pattern(r"[!-~]{12,255}")  # what the VolumeFront agent accepts
 _HOST = lazy_pattern(r"[@*?A-Za-z0-9][*?A-Za-z0-9_.-]{0,252}")
 
 
 def shown(state: SetState) -> list[str]:
-    """Who may use the set, a line for each volume."""
+    """Return one line per volume that says which clients may use it."""
     lines = []
     for volume in state.each.volumes:
         who = ", ".join(volume.clients) or "every machine that reaches the controllers"
@@ -43,7 +47,10 @@ def shown(state: SetState) -> list[str]:
 
 
 def let_in(call: Invocation, state: SetState, chosen: Sequence[str], *, dry_run: bool, yes: bool) -> int:
-    """Let only these clients use a set. `chosen`: nothing for all."""
+    """Restrict a set to `clients`, and return the exit code.
+
+    For iSCSI, an empty list allows all clients. For NFS, the list must hold exactly one network or host.
+    """
     name, shares = state.each.name, state.each.shares
     if shares:
         if len(chosen) != 1:
@@ -71,6 +78,8 @@ def let_in(call: Invocation, state: SetState, chosen: Sequence[str], *, dry_run:
 
 
 def _all(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib], None]:
+    """Return a function that sets one parameter on all `resources` in a staged CIB."""
+
     def change(staged: StagedCib) -> None:
         for resource in resources:
             give(staged, resource, name, value)
@@ -79,7 +88,7 @@ def _all(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib
 
 
 def _network(text: str) -> str:
-    """A client as exportfs takes it: a network, an address, or a machine's name, also with * and ?."""
+    """Validate and normalize a client for exportfs: a network, an address, or a host name, which may contain * and ?."""
     try:
         return str(ipaddress.ip_network(text))
     except ValueError:
@@ -98,8 +107,10 @@ def _check_fronts(state: SetState) -> None:
 
 
 def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: bool, yes: bool) -> int:
-    """Set the user and the password of a set's iSCSI volumes. `user` "": none any more. The password lies on the nodes, not in the CIB, and
-    is there before the CIB says so."""
+    """Set the CHAP user and password of a set's iSCSI volumes. An empty `user` removes them.
+
+    The password is stored as a secret on the nodes, not in the CIB. It is stored before the CIB refers to it.
+    """
     if state.each.shares:
         raise refused(f"passwords are for iSCSI; {state.each.name} exports files by NFS")
     _check_fronts(state)
@@ -125,6 +136,7 @@ def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: b
 
 
 def _typed(call: Invocation) -> str:
+    """Prompt for the password, or read it from stdin if there is no terminal, and validate it."""
     if sys.stdin.isatty():
         value = str(click.prompt("Password", hide_input=True, confirmation_prompt=True))
     else:
@@ -138,6 +150,10 @@ def _typed(call: Invocation) -> str:
 
 
 def _keep(call: Invocation, secret: Secret) -> None:
+    """Store a secret on the nodes, and warn about each node that did not get it.
+
+    Raises CommandFailed if no node stored it, or if a node reports it as superseded.
+    """
     outcome = keep_secret(call.environ, secret)
     failed = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
     if dropped := [
@@ -153,7 +169,9 @@ def _keep(call: Invocation, secret: Secret) -> None:
 
 
 def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> None:
-    """Copy the password of a front to another one, such as that of a volume that is added beside it."""
+    """Copy the password of one iSCSI export resource to another, such as that of a newly added volume. Do nothing if it
+    has no password.
+    """
     beside = staged.cib.find_id(front)
     if beside is None or written_parameters(beside).get("password") != MARK:
         return
@@ -174,7 +192,11 @@ def _change(
     yes: bool,
     first: Callable[[], None] | None = None,
 ) -> int:
-    """Stage a change, show it, ask, and commit it. `first`: what must be there before the configuration says so."""
+    """Stage a change, show it, ask for confirmation, and commit it.
+
+    `final_notes` are printed on success. `before_commit` stores whatever must exist before the configuration refers to
+    it.
+    """
     session = Session(call)
     try:
         staged = session.staged

@@ -1,4 +1,9 @@
-"""A new storage set: checked, staged as the crm shell stages a change, shown, and committed as one."""
+"""`quorate storage create`: validate a new storage set, stage it as the crm shell stages a change, show it, and commit
+it atomically.
+
+A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Its optional write
+cache is an md journal device.
+"""
 
 from __future__ import annotations
 
@@ -23,20 +28,25 @@ from . import layout
 from .wanted import SERIAL_BYTES, Export, Wanted, refused
 from .works import Devices
 
-# What is against a new storage set: the first trouble, as one sentence.
-# Whether its disks can be used (kind, size, reservations, what lies on them) is the agent's to say: `ask_agent`.
+# Validation of a new storage set. The first problem is reported, in one sentence. Whether the disks are usable (type,
+# size, reservations, contents) is decided by the resource agent: see `validate_with_agent`.
 
 
-JOURNAL_BYTES_MIN = 64 << 20  # md writes back once a quarter is full; its cache of 256 stripes must fit in there
-JOURNALED_DISKS_MIN = 3  # md has journals for RAID 4, 5 and 6 only
-SECTOR_BYTES = 512  # what the target of the two controllers tells its clients
-AGENT_SECONDS = 120.0  # a busy controller starts several programs for it, each with a third of this time
+# md writes back once a quarter is full, and its cache of 256 stripes must fit in that quarter
+JOURNAL_BYTES_MIN = 64 << 20
+JOURNALED_DISKS_MIN = 3  # md supports journals only for RAID 4, 5 and 6
+SECTOR_BYTES = 512  # the sector size that the controllers' iSCSI target reports to clients
+# on a busy controller: the agent runs several programs, each with a third of this timeout
+AGENT_SECONDS = 120.0
 _REASON = "ocf-exit-reason:"
 
 
 def check(wanted: Wanted, storage: Storage, nodes: Sequence[str], devices: Devices | None) -> None:
-    """Check a new set against the cluster and this controller. `nodes`: of the cluster. `devices`: of this controller; None: the
-    configuration is one of other machines. Raises CommandFailed."""
+    """Check a new set against the cluster and this controller. Raises CommandFailed.
+
+    `nodes` are the cluster's nodes. `devices` are this controller's devices, or None if the configuration belongs to
+    other machines.
+    """
     if len(nodes) != 2:
         raise refused(
             f"storage sets need a cluster of two controllers, and this one has {len(nodes)} nodes", Exit.CONFIG
@@ -64,8 +74,10 @@ def check(wanted: Wanted, storage: Storage, nodes: Sequence[str], devices: Devic
 
 
 def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi: bool) -> None:
-    """Check that clients know no other volume by the names of the new ones. Clients know the volumes of a set that was renamed by the names
-    that these had before. Raises CommandFailed."""
+    """Check that the names of new volumes do not clash with names that clients already use. Raises CommandFailed.
+
+    After a set is renamed, clients still know its volumes by their old names.
+    """
     for volume in volumes:
         target, place = f"{name}-{volume}", layout.directory(name, volume)
         beside = [*volumes, *(each.name for other in storage.sets if other.name == name for each in other.volumes)]
@@ -87,7 +99,9 @@ def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi
 
 
 def _check_others(wanted: Wanted, storage: Storage, devices: Devices | None) -> None:
-    """Check that no disk belongs to another set: by the name that is given, and by the disk that it means here."""
+    """Check that no disk belongs to another set. Disks are compared by the given path and by their kernel name on this
+    controller.
+    """
     for device in wanted.devices:
         known = devices.kernel_name(device) if devices is not None else ""
         for other in storage.sets:
@@ -97,6 +111,7 @@ def _check_others(wanted: Wanted, storage: Storage, devices: Devices | None) -> 
 
 
 def _check_disks(wanted: Wanted, devices: Devices) -> None:
+    """Check that the disks exist, are distinct, and (for iSCSI) have a supported sector size."""
     seen: dict[str, str] = {}
     for disk in wanted.devices:
         name = devices.kernel_name(disk)
@@ -136,7 +151,9 @@ def _told(size: int) -> str:
 
 
 def ask_agent(name: str, disks: Sequence[str], journal: str, environ: Mapping[str, str]) -> None:
-    """What makeRAID on this controller has against the disks of a set. Raises CommandFailed with its reason."""
+    """Let the makeRAID agent on this controller validate the disks of a set. Raises CommandFailed with the agent's
+    reason.
+    """
     given = {"set": name, "disks": " ".join(disks), **({"journal": journal} if journal else {})}
     call = agent_actions.AgentCall(
         action="validate", standard="ocf", provider="heartbeat", agent="makeRAID", resource=name, parameters=given
@@ -150,8 +167,10 @@ def ask_agent(name: str, disks: Sequence[str], journal: str, environ: Mapping[st
 
 
 def create(call: Invocation, wanted: Wanted, *, dry_run: bool, yes: bool, devices: Devices | None = None) -> int:
-    """Add a set to the configuration. `devices`: of this controller, for a change of the running cluster. Raises CommandFailed, and nothing
-    is changed then."""
+    """Add a set to the configuration, and return the exit code. Raises CommandFailed, in which case nothing is changed.
+
+    `devices` are this controller's devices. They are used only when the running cluster is changed.
+    """
     session = Session(call)
     try:
         staged = session.staged
@@ -190,7 +209,7 @@ def _stage(session: Session, wanted: Wanted, storage: Storage, nodes: list[str])
 
 
 def free_fsid(configuration: etree._Element) -> int:
-    """The first number for an NFS export that is free. 0 means the root of all exports."""
+    """Return the next free `fsid` for an NFS export. It is never 0, which denotes the root of all exports."""
     given = [
         written_parameters(each).get("fsid", "")
         for each in configuration.iter("primitive")
@@ -200,7 +219,7 @@ def free_fsid(configuration: etree._Element) -> int:
 
 
 def _check_findings(session: Session) -> None:
-    """Check the staged set, as a commit of the shell does. What is unwise is said, what is wrong ends it."""
+    """Verify the staged configuration as the shell's `commit` does. Print warnings, and raise CommandFailed on errors."""
     findings = session.staged.new_findings()
     for finding in findings:
         if not finding.error:
@@ -210,7 +229,7 @@ def _check_findings(session: Session) -> None:
 
 
 def preparation(wanted: Wanted) -> list[str]:
-    """What has to be on the disks before the set can start: this command writes on none."""
+    """Return instructions for preparing the disks before the set can start. `create` itself never writes to a disk."""
     name, group = wanted.name, layout.group_of(wanted.name)
     level = 1 if len(wanted.disks) == 2 else 5
     guard = guard_of(level, wanted.journal)
@@ -219,7 +238,8 @@ def preparation(wanted: Wanted) -> list[str]:
     lines += [
         f"mdadm --create /dev/{name} --level={level} --raid-devices={len(wanted.disks)} --homehost=any --name={name} {guard} "
         + " ".join(wanted.disks),
-        f"vgcreate --setautoactivation n {group} /dev/{name}",  # udev would activate it late, perhaps while the set is being stopped
+        # otherwise udev would activate it late, possibly while the set is stopping
+        f"vgcreate --setautoactivation n {group} /dev/{name}",
         *(
             f"lvcreate --name {each.name} {f'--size {each.size}' if each.size else '--extents 100%FREE'} {group}"
             for each in wanted.volumes
@@ -237,8 +257,11 @@ def preparation(wanted: Wanted) -> list[str]:
 
 
 def file_system(name: str, volume: str, kind: str) -> list[str]:
-    """The commands that make the file system of a volume. All users of the clients may create files in it. Root of a client is nobody on
-    the server, and could not allow it to them."""
+    """Return the commands that create a volume's file system, in which all users of the clients may create files.
+
+    The permissions are set here because a client's root is mapped to `nobody` on the server, and so could not grant
+    them.
+    """
     device, place = layout.device(name, volume), layout.directory(name, volume)
     return [
         f"mkfs -t {kind} {device}",
@@ -250,15 +273,20 @@ def file_system(name: str, volume: str, kind: str) -> list[str]:
 
 
 def guard_of(level: int, journal: str) -> str:
-    """What tells after a crash which parity is old. With it, a RAID 5 starts although a disk is missing and clients were writing; a
-    bitmap alone does not suffice for that. A mirror has no parity."""
+    """Return the mdadm option that lets md find stale parity after a crash.
+
+    With a journal or a partial parity log (PPL), a RAID 5 can start even if a disk is missing and clients were writing.
+    A bitmap alone is not enough for that. A mirror has no parity, so it gets a bitmap.
+    """
     if journal:
         return f"--write-journal={journal}"
     return "--consistency-policy=ppl" if level == 5 else "--bitmap=internal"
 
 
 def mirror_of(journal: str) -> str:
-    """What drbdadm calls the device of a write cache: /dev/drbd11 or /dev/drbd/by-res/NAME/0; "" for another kind of device."""
+    """Return drbdadm's name for a write cache device such as /dev/drbd11 or /dev/drbd/by-res/NAME/0, or "" if it is not
+    a DRBD device.
+    """
     parts = journal.split("/")
     if "by-res" in parts[:-1]:
         return parts[parts.index("by-res") + 1]

@@ -1,6 +1,7 @@
-"""Disks of a set that runs: one takes the place of another, waits as a spare, or makes the set larger.
+"""Plans the mdadm commands that replace a disk, add a spare, or grow the array of a running storage set.
 
-The set's agent reserves what the array gets, and writes it into the configuration when the array is whole.
+The set's resource agent reserves each disk that joins the array, and writes it into the configuration once the array is
+complete.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ _GROWING = ("raid4", "raid5", "raid6")
 def replaced(
     state: SetState, old: str, new: str, devices: Devices, environ: Mapping[str, str]
 ) -> tuple[list[Work], list[str]]:
-    """The steps that replace a disk, and what to say after them. Raises CommandFailed."""
+    """Return the steps that replace a disk, and the notes to print afterwards. Raises CommandFailed."""
     array, path = state.each.name, f"/dev/{state.each.name}"
     if old not in state.each.disks:
         raise refused(f"{old} is no disk of {array}; it has {' '.join(state.each.disks)}", Exit.NOSUCH)
@@ -44,13 +45,16 @@ _SEE = "`quorate storage status` shows when it has ended."
 
 
 def spare(state: SetState, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Work], list[str]]:
+    """Return the steps that add a spare disk, and the notes to print afterwards. Raises CommandFailed."""
     _check_new(state, [new], devices, environ)
     after = f"If a disk of {state.each.name} fails, {new} takes its place."
     return list(_adding(state.each.name, new, devices)), [after]
 
 
 def _adding(array: str, disk: str, devices: Devices) -> Iterator[Work]:
-    """The steps that add a disk. A disk that was replaced stays in the array as a broken one."""
+    """Yield the steps that add a disk. A disk that was replaced earlier is still in the array as faulty, so it is
+    removed first.
+    """
     if "faulty" in devices.member(array, disk):
         yield Work(("mdadm", f"/dev/{array}", "--remove", disk), may_stay=True)
     yield Work(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
@@ -59,8 +63,11 @@ def _adding(array: str, disk: str, devices: Devices) -> Iterator[Work]:
 def grown(
     state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]
 ) -> tuple[list[Work], list[str]]:
-    """The steps that make an array larger, and what to say after them. md reshapes no array that has a partial parity log: this is switched
-    off for the time. Without `new`: what is left of a command that was cut off."""
+    """Return the steps that grow an array, and the notes to print afterwards.
+
+    md cannot reshape an array that has a partial parity log (PPL), so the log is disabled during the reshape. If `new`
+    is empty, return the remaining steps of an interrupted command.
+    """
     array, path = state.each.name, f"/dev/{state.each.name}"
     if devices.array(array, "level") not in _GROWING:
         raise refused(f"{array} is no RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
@@ -69,7 +76,7 @@ def grown(
     policy = devices.array(array, "consistency_policy")
     wants_log = (
         policy in ("ppl", "resync") and devices.array(array, "level") == "raid5"
-    )  # a bitmap would be in its place
+    )  # the other policy, a bitmap, would take the place of the log
     after = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
     is_growing = devices.array(array, "reshape_position").isdecimal()
     if is_growing and new:
@@ -95,8 +102,11 @@ def _policy(path: str, name: str) -> tuple[str, ...]:
 
 
 def _ending(path: str, *, adds_log: bool) -> Iterator[Work]:
-    """What comes when md has begun to spread the data. It can be done again, on whichever controller has the set by then."""
-    yield Work(("sh", "-c", 'mdadm --wait "$0" || [ $? = 1 ]', path))  # 1: it has ended already
+    """Yield the steps that follow the start of a reshape. They can be repeated, on whichever controller runs the set by
+    then.
+    """
+    # exit code 1: the reshape has already finished
+    yield Work(("sh", "-c", 'mdadm --wait "$0" || [ $? = 1 ]', path))
     if adds_log:
         yield Work(_policy(path, "ppl"))
     yield Work(("pvresize", path))
@@ -108,7 +118,7 @@ def _is_in(array: str, disk: str, devices: Devices) -> bool:
 
 
 def _check_new(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
-    """Check disks that are to join an array. The agent knows what a disk must be like, and what has it in use."""
+    """Check disks that are about to join an array. The resource agent checks that each is suitable and not in use."""
     for disk in new:
         name = devices.kernel_name(device_of(disk))
         if not name:

@@ -1,4 +1,7 @@
-"""A set or a volume leaves the configuration: stopped first, in its order, then taken out. What is on the disks stays."""
+"""Removes a storage set or a volume from the configuration.
+
+The resources are first stopped in the right order, and then deleted. The data on the disks is left alone.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,10 @@ WAIT_MS = 600_000
 
 
 def bound_to(root: Element, resource: str) -> list[str]:
-    """What runs only where this resource does, and what is bound to that, the last one first: files, addresses, exports."""
+    """Return a resource and everything that is colocated with it at score INFINITY, directly or indirectly.
+
+    The dependents (file systems, addresses, exports) come first, and the resource itself comes last.
+    """
     found = [resource]
     together = [
         each
@@ -40,7 +46,9 @@ def bound_to(root: Element, resource: str) -> list[str]:
 
 
 def _primitives(root: Element, names: Sequence[str]) -> list[str]:
-    """The primitives in these resources. Groups and clones are nothing without them."""
+    """Return the ids of the primitives in these resources. Deleting them is enough, because a group or clone cannot
+    exist without members.
+    """
     tops = [each for each in root.iterfind("configuration/resources//*[@id]") if each.get("id") in names]
     return [each.get("id") or "" for top in tops for each in top.iter("primitive")]
 
@@ -54,8 +62,11 @@ def end(
     yes: bool,
     also: Callable[[StagedCib], None] | None = None,
 ) -> int:
-    """Stop resources and take them out of the configuration. `names`: resources, of which the last ones are stopped last. `after`: what
-    people should know then. `also`: what else changes."""
+    """Stop resources and remove them from the configuration, after showing the change and asking for confirmation.
+
+    `names` are the resource ids, in stop order. `final_notes` are printed on success. `extra_change` makes further
+    edits in the same commit.
+    """
 
     def change(staged: StagedCib) -> None:
         delete(staged.configuration, _primitives(staged.cib.root, names))
@@ -86,8 +97,13 @@ def end(
 def stopped(
     session: Session, names: Sequence[str], wall: Callable[[], int]
 ) -> Iterator[list[parameters.ParameterChange]]:
-    """Stop resources while their constraints are there: without them all would stop at once, and an array in use cannot. What does not get
-    to its end lets them go on as before. Gives what was changed for that. Raises CommandFailed."""
+    """Stop resources before the `with` block runs, and yield the target-role changes that stopped them. Raises
+    CommandFailed.
+
+    They must be stopped while their constraints still exist. Otherwise all of them would stop at once, and an array
+    cannot stop while it is in use. If the stop or the block fails or is interrupted, the previous target roles are
+    restored.
+    """
     backend = session.backend
     before: list[parameters.ParameterChange] = []
     try:
@@ -117,6 +133,7 @@ def _are_stopped(ws: WorkingSet, names: Sequence[str]) -> bool:
 
 
 def _above(rsc: Resource) -> list[str]:
+    """Return the ids of a resource's ancestors, without clone instance numbers."""
     found, parent = [], rsc.parent
     while parent is not None:
         found.append(parent.id.partition(":")[0])

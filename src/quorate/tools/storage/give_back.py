@@ -1,4 +1,8 @@
-"""Giving sets back to their home controller: the checks, the move by a constraint that lasts as long as the command, and the wait."""
+"""`quorate storage give-back`: move storage sets back to their home controller, the node where they normally run.
+
+The command checks that the move is safe, adds a location constraint that lasts only as long as the command, and waits
+for the set to arrive. A volume's "front" is the resource that exports it by iSCSI on both controllers.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +25,17 @@ from ..monitor.status import fail_count
 from ..simulate import summary as simulate_summary
 from ..staging import echo
 
-# May a set go home? Each trouble is one sentence with what to do. Also what it would do, and how long its clients would wait. Pure.
+# Pure functions: whether a set may move home, what the cluster would do, and how long clients would wait. Each problem
+# is one sentence that includes the remedy.
 
 
 STEPS = ("stop", "start", "demote", "promote")
 
 
 def troubles(ws: WorkingSet, state: SetState) -> list[str]:
-    """What is against giving a set back; nothing if it may go home. Where home itself is missing the rest is not looked at."""
+    """Return the reasons why a set cannot be given back, or an empty list. If the home node is unavailable, nothing
+    else is checked.
+    """
     name, home = state.each.name, state.each.home
     match state.whereabouts:
         case Whereabouts.HOMELESS:
@@ -69,6 +76,7 @@ def _of_node(home: Node) -> Iterator[str]:
 
 
 def _of_ports(state: SetState, home: Node) -> Iterator[str]:
+    """Yield problems with the home node's network ports and with its iSCSI paths to the volumes."""
     for port, links in state.ports.items():
         match links.get(home.name):
             case False:
@@ -86,7 +94,9 @@ def _of_ports(state: SetState, home: Node) -> Iterator[str]:
 
 
 def _of_disks(state: SetState) -> Iterator[str]:
-    """What is wrong with the disks. The agent's monitor looks at the RAID and at the mirror of the write cache."""
+    """Yield the problem that the agent's monitor reports, if any. The monitor checks the RAID and the mirror of the
+    write cache.
+    """
     if state.worry is None:
         yield f"nobody has looked at the RAID {state.each.name} since it was started on {state.node}; wait for its monitor"
     elif state.worry:
@@ -105,7 +115,9 @@ def _of_history(ws: WorkingSet, state: SetState, home: Node) -> Iterator[str]:
 
 
 def _refused(ws: WorkingSet, state: SetState) -> Iterator[str]:
-    """Whatever else the cluster would have against it: a ban, maintenance, a fencing that has to come first."""
+    """Yield a problem if the scheduler would not move the set for another reason: a ban, maintenance, or fencing that
+    must come first.
+    """
     after = planned(ws, state)
     resource = after.resource_by_id[state.each.resource]
     if resource.assigned is None or resource.assigned.name != state.each.home or not resource.managed:
@@ -113,10 +125,13 @@ def _refused(ws: WorkingSet, state: SetState) -> Iterator[str]:
 
 
 def planned(ws: WorkingSet, state: SetState) -> WorkingSet:
-    """What the cluster decides while the set is asked to go home, in place of where a former move has sent it. A ban still counts."""
+    """Return the scheduler's result if the set were told to move home.
+
+    The trial constraint replaces any constraint left by an earlier move. Bans still apply.
+    """
     root = copy.deepcopy(ws.cib)
     section = root.find("configuration/constraints")
-    assert section is not None  # a set with a home has one
+    assert section is not None  # a set's home is defined by a constraint, so the section exists
     for former in [each for each in section if each.get("id") == f"cli-prefer-{state.each.resource}"]:
         section.remove(former)
     wish = {"id": "cli-prefer-trial", "rsc": state.each.resource, "node": state.each.home, "score": "INFINITY"}
@@ -127,8 +142,11 @@ def planned(ws: WorkingSet, state: SetState) -> WorkingSet:
 
 
 def expected_ms(ws: WorkingSet, state: SetState) -> int | None:
-    """How long clients would wait: as long as the steps took the last time, wherever that was. A stop that is not on record counts as long
-    as the start. None: nothing is known."""
+    """Estimate how long clients would wait, from how long the operations last took on either node. Return None if
+    nothing is recorded.
+
+    If no stop is recorded, it is assumed to take as long as the start, and vice versa.
+    """
     longest: dict[tuple[str, str], int] = {}
     names = {state.each.resource, *(volume.front for volume in state.each.volumes)}
     for entry in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
@@ -146,12 +164,15 @@ def expected_ms(ws: WorkingSet, state: SetState) -> int | None:
 
 
 WAIT_MS = 600_000
-LEFT_SECONDS = 900  # after them the constraint means nothing, also when this command was killed
+LEFT_SECONDS = 900  # the move constraint expires after this time, even if the command was killed
 Clock = Callable[[], int]
 
 
 def give_back(backend: Backend, name: str | None, wall: Clock, *, dry_run: bool) -> int:
-    """Move a set to its home. `name` None: all that are away from home. Raises CommandFailed; what has not been moved by then stays."""
+    """Move a set to its home controller. If `name` is None, move all sets that are not at home.
+
+    Raises CommandFailed; sets that have not been moved by then stay where they are.
+    """
     ws = resources.look(backend, wall())
     chosen = _chosen(ws, name)
     if not chosen:
@@ -174,6 +195,7 @@ def give_back(backend: Backend, name: str | None, wall: Clock, *, dry_run: bool)
 
 
 def _chosen(ws: WorkingSet, name: str | None) -> list[SetState]:
+    """Return the sets that are not at home: all of them, or only the one called `name`."""
     found = states(ws)
     if name is None:
         return [each for each in found if each.whereabouts is not Whereabouts.HOME]
@@ -185,6 +207,7 @@ def _chosen(ws: WorkingSet, name: str | None) -> list[SetState]:
 
 
 def _announce(ws: WorkingSet, state: SetState) -> None:
+    """Print where a set will move and how long its clients will wait. Warn if open NFS files could get the node fenced."""
     took_ms = expected_ms(ws, state)
     if any(not share.keeper for share in state.each.shares):
         why = f"if a client has a file open, {state.each.name} cannot leave {state.node}, and {state.node} is fenced"
@@ -199,7 +222,7 @@ def _announce(ws: WorkingSet, state: SetState) -> None:
 
 
 def _move(backend: Backend, state: SetState, wall: Clock) -> None:
-    """Move one set, and wait for it. The constraint is taken out whatever happens; then the set stays where it is."""
+    """Move one set home and wait for it. The constraint is removed in any case, after which the set stays where it is."""
     name, home, resource = state.each.name, state.each.home, state.each.resource
     began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     ws = resources.look(backend, wall())
@@ -215,7 +238,7 @@ def _move(backend: Backend, state: SetState, wall: Clock) -> None:
 
 
 def _has_arrived(ws: WorkingSet, name: str) -> bool:
-    """Whether a set is at home with its volumes: the best path leads to it."""
+    """Return whether a set runs at home and the optimal path of each of its volumes leads there."""
     state = next((each for each in states(ws) if each.each.name == name), None)
     if state is None or state.whereabouts is not Whereabouts.HOME or state.task:
         return False

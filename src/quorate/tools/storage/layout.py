@@ -1,8 +1,12 @@
-"""The objects of the configuration that make a storage set, as lines of the crm shell's language, and their parameters.
+"""Generates the resources and constraints of a storage set as crm shell commands, and edits their parameters.
 
-Scores: a port outweighs everything (1000 each), then the set stays where it is (200), then it goes home (100). So a failed port moves it,
-and nothing moves back by itself. The claims c1 and c2 do go home by themselves: only a claim that runs at home can be started
-elsewhere when its controller dies, and that start takes the dead one's disks.
+A storage set is a RAID array on disks that two controllers share, with its volumes and exports. Each controller also
+has a claim (c1, c2): a resource that takes over that controller's disks when it is started on the other node.
+
+Location scores: a working network port outweighs everything (1000 each), then comes stickiness (200), then the home
+controller (100). So a failed port moves the set, and no set fails back by itself. The claims do fail back by
+themselves: only a claim that runs at home can be started elsewhere when its controller dies, and that start takes over
+the dead controller's disks.
 """
 
 from __future__ import annotations
@@ -18,17 +22,19 @@ from ..shell.configuration import StagedCib
 from .wanted import Export, Volume, Wanted
 
 PORT, STAY, HOME = 1000, 200, 100
-PATIENCE_SECONDS = 15  # for a port whose clients have another path: they go over to it first, and do not wait for both
-LOOK_SECONDS = 60  # for a monitor: one that a busy controller delays must not move a set
-STEP_SECONDS = (
-    120  # for each other action: a start that fails moves the set, and a stop that fails is a reason for fencing
-)
-SERVER_CHARS_MAX = 64  # of the name of a host
-Line = list[str]
+# Delay before a port counts as failed if its clients have another path. They switch paths first, and so do not wait for
+# both paths.
+PATIENCE_SECONDS = 15
+LOOK_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
+STEP_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
+SERVER_CHARS_MAX = 64  # the maximum length of a host name
+Line = list[str]  # one crm shell command, split into words
 
 
 def group_of(name: str) -> str:
-    """The set's volume group; it may not be called as the array, whose device has that name."""
+    """Return the name of the set's volume group. It must differ from the array's name, which the array's device already
+    uses.
+    """
     return f"v{name}"
 
 
@@ -37,8 +43,11 @@ def device(name: str, volume: str) -> str:
 
 
 def lines(wanted: Wanted, storage: Storage, nodes: Sequence[str], serials: Mapping[str, str], fsid: int) -> list[Line]:
-    """The lines of a new set, each a list of words. `nodes`: the two controllers. `serials`: of each volume that is exported by iSCSI,
-    unlike any other in the world. `fsid`: the first number for NFS that is free."""
+    """Return the crm shell commands that define a new set.
+
+    `nodes` are the two controllers. `serials` holds a globally unique serial number for each iSCSI volume. `fsid` is
+    the first free NFS export id.
+    """
     claims = {node: storage.controllers.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
     monitors = {port.interface: port for port in storage.monitored}
     found = [line for node in nodes if node not in storage.controllers for line in _claim(claims[node], node)]
@@ -72,7 +81,7 @@ def _claim(name: str, node: str) -> Iterator[Line]:
 
 
 def _port(interface: str, export: Export) -> Iterator[Line]:
-    """The monitor of a network port. It goes by the link alone: a port without traffic is no failed port."""
+    """Yield the monitor of a network port. It checks only the link, because a port without traffic has not failed."""
     patience = [f"patience={PATIENCE_SECONDS}"] if export is Export.ISCSI else []
     yield [
         "primitive",
@@ -89,8 +98,11 @@ def _port(interface: str, export: Export) -> Iterator[Line]:
 
 
 def _set(wanted: Wanted, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[Line]:
-    """The array and its constraints. The monitor switches a write cache off that has lost its mirror: until then answers rest on one
-    copy."""
+    """Yield the array resource and its constraints.
+
+    An array with a write cache is monitored more often. The monitor disables a cache that has lost its mirror, and
+    until it does, acknowledged writes exist in only one copy.
+    """
     name = wanted.name
     journal = [f"journal={wanted.journal}"] if wanted.journal else []
     yield [
@@ -109,16 +121,20 @@ def _set(wanted: Wanted, claims: Sequence[str], attributes: Sequence[str]) -> It
     yield ["location", f"{name}-home", name, f"{HOME}:", wanted.home]
     if (
         attributes
-    ):  # a port that nobody has looked at yet counts as up: else the controller that looks first would get the set
+        # a port that was not checked yet counts as up; otherwise the controller that checks first would get the set
+    ):
         rules = [
             word for each in attributes for word in ("rule", f"{PORT}:", "not_defined", each, "or", each, "ne", "0")
         ]
         yield ["location", f"{name}-port", name, *rules]
-    for claim in claims:  # not Mandatory: the set would be restarted whenever the claim goes home
+    for claim in claims:  # not Mandatory: the set would be restarted whenever the claim fails back
         yield ["order", f"{name}-after-{claim}", "Optional:", claim, name]
 
 
 def _front(wanted: Wanted, volume: Volume, serial: str, place: int, nodes: Sequence[str]) -> Iterator[Line]:
+    """Return the iSCSI export of a volume of a new set. The ids of the first volume (`index` 0) contain only the set's
+    name.
+    """
     name = wanted.name if place == 0 else f"{wanted.name}-{volume.name}"
     told = ";".join(f"{node}:{','.join(addresses)}" for node, addresses in sorted(wanted.portals.items()))
     return front(
@@ -127,12 +143,19 @@ def _front(wanted: Wanted, volume: Volume, serial: str, place: int, nodes: Seque
 
 
 def naming(*names: str) -> list[str]:
-    """The parameter for a front whose targets have these names in theirs. Fronts that exist keep the names that their clients know."""
+    """Return `strict_names=true` if any of these parts of an iSCSI target name is not in strict form already.
+
+    This is for new exports only. Existing exports keep the target names that their clients know.
+    """
     return [] if all(strict_name(name) == name for name in names) else ["strict_names=true"]
 
 
 def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) -> Iterator[Line]:
-    """The lines of a volume's front. `name`: ends the ids. Each step waits for what the other controller has sent to end."""
+    """Yield the promotable `VolumeFront` clone that exports a volume by iSCSI, and its constraints.
+
+    `id_suffix` makes the ids unique. Each action of the agent waits for in-flight I/O from the other controller to
+    finish.
+    """
     yield [
         "primitive",
         f"front-{name}",
@@ -163,9 +186,12 @@ def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) 
 
 
 def _files(wanted: Wanted, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
-    """The group of an NFS set. The address comes last and goes first, so no client meets a server without its files. What the server keeps
-    for its clients goes between the file systems and the exports: these cannot be unmounted before, and clients ask for their locks only
-    after."""
+    """Yield the resource group of an NFS set, and its constraints.
+
+    The virtual IP starts last and stops first, so no client reaches a server without its files. The resource that holds
+    the NFS client state sits between the file systems and the exports: the file systems cannot be unmounted until it
+    has stopped, and clients reclaim their locks only after it has started.
+    """
     name = wanted.name
     mounts = [mount(name, volume.name, wanted.file_system) for volume in wanted.volumes]
     server = clients(f"clients-{name}", [directory(name, volume.name) for volume in wanted.volumes], nodes)
@@ -214,7 +240,9 @@ def directory(name: str, volume: str) -> str:
 
 
 def clients(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line:
-    """The resource that keeps the state of NFS clients. The servers of both controllers call themselves by one name, made of theirs."""
+    """Return the resource that holds the state of NFS clients. The servers on both controllers use one name, built from
+    the node names.
+    """
     server = "-".join(sorted(nodes))[:SERVER_CHARS_MAX]
     return [
         "primitive",
@@ -229,8 +257,11 @@ def clients(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line
 
 
 def _mirrors(wanted: Wanted) -> Iterator[Line]:
-    """The lines of a set that exports by DRBD. DRBD's other side is another cluster: one instance here, where the set is, behind an address
-    that moves with it."""
+    """Yield the resources of a set that is exported by DRBD.
+
+    The DRBD peer is another cluster. This cluster runs a single instance on the set's node, behind a virtual IP that
+    moves with the set.
+    """
     name, address = wanted.name, f"drbd-{wanted.number}"
     yield _address(wanted, address)
     yield ["order", f"{name}-then-{address}", "Mandatory:", name, address]
@@ -291,8 +322,10 @@ _PARAMETERS = "instance_attributes"
 
 
 def give(staged: StagedCib, resource: str, name: str, value: str) -> None:
-    """Set a parameter of a resource in a staged configuration; "" removes it. Where several sets of parameters have it, which rules choose
-    among, each has it then."""
+    """Set a resource parameter in a staged configuration. An empty `value` removes it.
+
+    If the parameter appears in several attribute sets, which rules choose between, it is changed in all of them.
+    """
     cib = staged.cib
     place = resource_place(cib, resource, _PARAMETERS)
     found = find_pairs(cib, place, name)

@@ -1,7 +1,10 @@
-"""A set gets another name: its array, its volume group, and what the configuration has for it. Clients wait meanwhile.
+"""`quorate storage rename`: rename a storage set's array, its volume group and its configuration objects. Clients pause
+meanwhile.
 
-What clients know stays as it was: the names of the iSCSI targets, the directories and the addresses. The set's agent renames what is on the
-disks when it starts the set, on whichever controller that is. So one change of the configuration does it, and another one takes it back.
+Everything that clients know stays the same: the iSCSI target names, the directories and the addresses. The set's
+resource agent renames the on-disk metadata when it starts the set, on whichever controller that happens. So one
+configuration change performs the rename, and another one undoes it. A volume's "front" is the resource that exports it
+by iSCSI.
 """
 
 from __future__ import annotations
@@ -31,11 +34,13 @@ from .layout import give
 from .wanted import refused, set_of
 from .works import Devices
 
-_SETTLED = ("", "idle", "check")  # what md does
+_SETTLED = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
 
 
 def rename(call: Invocation, state: SetState, new: str, devices: Devices, *, dry_run: bool, yes: bool) -> int:
-    """Rename a set, and take that back if it does not start. `state`: of a set that runs here. Raises CommandFailed."""
+    """Rename a set, and restore the old name if it does not start. The set must run on this controller. Raises
+    CommandFailed.
+    """
     old = state.each.name
     _check(state, set_of(new), devices)
     session = Session(call)
@@ -100,7 +105,7 @@ def _stage(staged: StagedCib, old: str, new: str) -> None:
 
 
 def _follow_group(staged: StagedCib, old: str, new: str) -> None:
-    """Put the new name of the volume group into each parameter that has the old one, also in resources of other people."""
+    """Replace the volume group's name in every parameter that contains it, including those of user-defined resources."""
     for pair in staged.configuration.iterfind("resources//instance_attributes/nvpair"):
         value = pair.get("value") or ""
         if value == old:
@@ -111,7 +116,9 @@ def _follow_group(staged: StagedCib, old: str, new: str) -> None:
 
 
 def _new_ids(staged: StagedCib, each: StorageSet, new: str) -> dict[str, str]:
-    """The new ids of the set's resources, and of their constraints, as far as its name is in them."""
+    """Return a map from old to new id for those of the set's resources and constraints whose id contains the set's
+    name.
+    """
     own = [each.resource, *(id for volume in each.volumes for id in (volume.front, volume.clone))]
     own += [
         id for share in each.shares for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)
@@ -135,7 +142,7 @@ def _new_id(id: str, old: str, new: str) -> str:
 
 
 def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
-    """Take back in the staged configuration what has stopped the set: it starts with the commit."""
+    """Revert, in the staged configuration, the changes that stopped the set, so that it starts with the commit."""
     for change in changes:
         pair = staged.cib.find_id(change.id)
         holder = pair.getparent() if pair is not None else None
@@ -151,7 +158,9 @@ def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
 
 
 def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool:
-    """Stop a set and commit its new name. Returns whether clients are served again then. Raises CommandFailed when nothing was changed."""
+    """Stop a set and commit its new name. Return whether it serves clients again. Raises CommandFailed if nothing was
+    changed.
+    """
     staged = session.staged
     staged.refresh()
     each = storage_of(staged.original.root).named(old)
@@ -169,6 +178,7 @@ def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool
 
 
 def _is_served(ws: WorkingSet, name: str) -> bool:
+    """Return whether the set is running and clients can reach all its volumes."""
     state = next((each for each in states(ws) if each.each.name == name), None)
     if (
         state is None
@@ -182,6 +192,7 @@ def _is_served(ws: WorkingSet, name: str) -> bool:
 
 
 def _reason(ws: WorkingSet, name: str) -> str:
+    """Return ": " and the last exit reason of the set's failed resources, or "" if there is none."""
     state = next((each for each in states(ws) if each.each.name == name), None)
     if state is None:
         return ""

@@ -1,4 +1,8 @@
-"""Volumes of a set that runs: one gets more space, one comes, one goes."""
+"""Extends, adds and removes volumes of a running storage set.
+
+The functions return the LVM and file system commands to run, or stage the configuration change. The commands in
+`changing` call them.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,12 @@ from .wanted import SERIAL_BYTES, Volume, refused
 from .works import Devices, Work
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
-# A front exports as those beside it do.
+# The parameters that a new iSCSI export copies from an existing export of the same set.
 _KEPT = ("portals", "inner", "target", "group", "hold_limit", "client_silence", "clients", "user", "password")
 
 
 def extended(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Work], list[str]]:
-    """The steps that make a volume larger, and what to say after them. Raises CommandFailed."""
+    """Return the steps that extend a volume, and the notes to print afterwards. Raises CommandFailed."""
     if _SIZE.fullmatch(size) is None:
         raise refused(f"{size!r} is no size: give the new one like 600G, or what is to be added like +100G")
     group = layout.group_of(state.each.name)
@@ -46,8 +50,10 @@ def extended(state: SetState, volume: str, size: str, devices: Devices) -> tuple
 
 
 def added(state: SetState, volume: Volume, devices: Devices) -> list[Work]:
-    """The steps that create a volume. Nothing for a volume that is there already: it was removed from the configuration, and comes back
-    with its data."""
+    """Return the steps that create a logical volume.
+
+    There are none if it already exists: it was removed from the configuration earlier, and comes back with its data.
+    """
     if volume.name in state.each.exported:
         raise refused(f"{state.each.name} exports a volume {volume.name} already", Exit.EXISTS)
     if not state.each.exported:
@@ -64,7 +70,9 @@ def added(state: SetState, volume: Volume, devices: Devices) -> list[Work]:
 
 
 def front(state: SetState, volume: Volume, beside: Element, nodes: Sequence[str]) -> list[layout.Line]:
-    """The lines of the configuration. `beside`: the front of another volume of the set."""
+    """Return the crm shell commands that export a new volume by iSCSI. `sibling_export` is the export resource of
+    another volume of the set.
+    """
     given: Mapping[str, str] = written_parameters(beside)
     more = [f"{name}={given[name]}" for name in _KEPT if given.get(name)] + layout.naming(volume.name, *nodes)
     return list(
@@ -74,14 +82,16 @@ def front(state: SetState, volume: Volume, beside: Element, nodes: Sequence[str]
     )
 
 
-# Volumes with files of an NFS set that runs: one comes, one goes. The group's resources behind the new one start anew, so clients wait.
+# Adding and removing volumes of a running NFS set. The group members after a new resource are restarted, so clients
+# pause.
 
 
-_OPEN = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'  # in one step: nothing stays mounted
+# a single step, so nothing stays mounted
+_OPEN = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
 
 
 def prepared(state: SetState, volume: Volume, kind: str) -> list[Work]:
-    """What has to be on a new volume; all users of the clients may create files in it."""
+    """Return the steps that create the file system of a new volume. All users of the clients may create files in it."""
     device, place = layout.device(state.each.name, volume.name), layout.directory(state.each.name, volume.name)
     steps = [("mkfs", "-t", kind, device), ("mkdir", "-p", place), ("sh", "-c", _OPEN, device, place)]
     return [Work(step, may_stay=True) for step in steps]
@@ -92,7 +102,7 @@ def kind_of(staged: StagedCib, share: Share) -> str:
 
 
 def stage(staged: StagedCib, state: SetState, volume: Volume) -> None:
-    """Stage the file system and the export of a new volume, like those beside it."""
+    """Stage the file system and the NFS export of a new volume, with the same settings as the set's last volume."""
     name, beside = state.each.name, state.each.shares[-1]
     exported, number = _given(staged, beside.export), free_fsid(staged.configuration)
     mount = layout.mount(name, volume.name, kind_of(staged, beside))
@@ -105,7 +115,7 @@ def stage(staged: StagedCib, state: SetState, volume: Volume) -> None:
 
 
 def removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedCib], None]]:
-    """What is stopped, and what changes beside it."""
+    """Return the resources to stop and remove for an NFS volume, and a function that stages the rest of the change."""
     if len(state.each.shares) == 1:
         name = state.each.name
         raise refused(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
@@ -118,15 +128,20 @@ def removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedC
 
 
 def check_can_stop(state: SetState) -> None:
-    """Refuse a set whose files cannot be stopped safely. A file system that a client has in use could not be unmounted, and the controller
-    would be fenced. Raises CommandFailed."""
+    """Refuse to go on if the set's NFS file systems cannot be stopped safely. Raises CommandFailed.
+
+    Without an `NfsClients` resource, a file system that a client is using could not be unmounted, and the controller
+    would be fenced.
+    """
     if any(not share.keeper for share in state.each.shares):
         why = f"while a client has a file open, the files of {state.each.name} cannot be stopped, and the controller would be fenced"
         raise refused(f"{why}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE)
 
 
 def _tell_keeper(staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]) -> None:
-    """Change the directories of the resource that keeps the clients' state. It must know all of them."""
+    """Apply `change` to the directory list of the `NfsClients` resource, which holds the NFS client state and must know
+    all directories.
+    """
     if share.keeper:
         places = change(_given(staged, share.keeper).get("directories", "").split())
         give(staged, share.keeper, "directories", " ".join(places))

@@ -1,4 +1,7 @@
-"""What `quorate storage create` was asked for: the words of the command line as values, each mistake one sentence. Pure."""
+"""Parses and validates the command-line arguments of `quorate storage create`, which describe a new storage set.
+
+The functions are pure. Each error is reported as a CommandFailed with a one-sentence message.
+"""
 
 from __future__ import annotations
 
@@ -15,40 +18,45 @@ from ..failure import CommandFailed, Exit
 NAME_CHARS_MAX = 32
 DISKS_MAX = 64
 VOLUMES_MAX = 64
-SERIAL_BYTES = 8  # the clients take two volumes with one serial for two paths to one disk
+# serials must be unique: clients treat two volumes with the same serial as two paths to one disk
+SERIAL_BYTES = 8
 _SET = lazy_pattern(r"md\d{1,4}")
 _VOLUME = lazy_pattern(rf"[A-Za-z][A-Za-z0-9_-]{{0,{NAME_CHARS_MAX - 1}}}")
-_INTERFACE = lazy_pattern(r"[^\s/:]{1,15}")  # of Linux
+_INTERFACE = lazy_pattern(r"[^\s/:]{1,15}")  # a Linux interface name
 _SIZE = lazy_pattern(r"(\d{1,12})([MGTP])(?:i?B)?")
 
 
 class Export(enum.Enum):
+    """The protocol by which a set's volumes are exported."""
+
     ISCSI = "iscsi"
     NFS = "nfs"
     DRBD = "drbd"
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True):
-    """A volume that is asked for. `size` as lvcreate takes it; "": all that is left."""
+    """A requested volume."""
 
     name: str
-    size: str = ""
+    size: str = ""  # in lvcreate's format; "" means all remaining space
 
 
 class Wanted(msgspec.Struct, frozen=True, kw_only=True):
-    """A set that is asked for. `address`: of the service, with the length of its network's prefix; None for iSCSI, where each controller
-    has its own: `portals`, by controller, nothing for all that it has."""
+    """A requested storage set: a RAID array on disks that two controllers share, with its volumes and exports."""
 
     name: str
     disks: tuple[str, ...]
     volumes: tuple[Volume, ...]
-    home: str
+    home: str  # the controller on which the set normally runs
     export: Export
-    ports: tuple[str, ...] = ()
-    journal: str = ""
+    ports: tuple[str, ...] = ()  # network interfaces whose failure moves the set
+    journal: str = ""  # the write cache device, or ""
+    # For iSCSI, the addresses of each controller. If empty, all of a controller's addresses are used.
     portals: Mapping[str, tuple[str, ...]] = {}
+    # The virtual IP with its prefix length. It is None for iSCSI, where each controller has its own addresses
+    # (`portals`).
     address: ipaddress.IPv4Interface | ipaddress.IPv6Interface | None = None
-    clients: str = ""
+    clients: str = ""  # for NFS, the network that may mount the volumes
     file_system: str = "ext4"
 
     @property
@@ -57,11 +65,12 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def number(self) -> str:
-        """`11` of md11: names of what belongs to the set end with it."""
+        """Return the number in the set's name, such as `11` for md11. Some of the set's resource ids end with it."""
         return self.name.removeprefix("md")
 
 
 def refused(text: str, code: int = Exit.USAGE) -> CommandFailed:
+    """Return the error to raise when a command is refused before it has changed anything."""
     return CommandFailed(code, f"{text}; nothing was changed")
 
 
@@ -72,7 +81,7 @@ def set_of(name: str) -> str:
 
 
 def words_of(given: Iterable[str]) -> tuple[str, ...]:
-    """The words of an option that is given several times, or once with commas or blanks."""
+    """Return the items of an option that may be repeated, or given once as a list separated by commas or spaces."""
     return tuple(word for text in given for word in text.replace(",", " ").split())
 
 
@@ -90,7 +99,7 @@ def disks_of(given: Iterable[str]) -> tuple[str, ...]:
 
 
 def device_of(path: str) -> str:
-    """A name that means the same disk on both controllers, now and after each boot."""
+    """Return `path` if it is a stable device name, which denotes the same disk on both controllers and across reboots."""
     if not path.startswith("/dev/") or ".." in path or not path.isprintable():
         raise refused(f"{path!r} is no device: give a path below /dev, such as /dev/disk/by-id/wwn-...")
     if path.startswith(("/dev/sd", "/dev/nvme", "/dev/vd")):
@@ -99,6 +108,7 @@ def device_of(path: str) -> str:
 
 
 def volumes_of(given: Sequence[str]) -> tuple[Volume, ...]:
+    """Parse NAME[:SIZE] arguments. Only the last volume may omit its size."""
     if not given:
         raise refused("a set needs a volume: --volume NAME:SIZE")
     if len(given) > VOLUMES_MAX:
@@ -132,6 +142,7 @@ def ports_of(given: Iterable[str]) -> tuple[str, ...]:
 
 
 def address_of(text: str | None, export: Export) -> ipaddress.IPv4Interface | ipaddress.IPv6Interface | None:
+    """Parse `--address`. NFS and DRBD require it, and iSCSI does not allow it."""
     if export is Export.ISCSI:
         if text:
             raise refused("--address is for nfs and drbd: with iSCSI each controller is reached by its own addresses")
@@ -149,6 +160,7 @@ def address_of(text: str | None, export: Export) -> ipaddress.IPv4Interface | ip
 
 
 def portals_of(given: Sequence[str], export: Export) -> dict[str, tuple[str, ...]]:
+    """Parse CONTROLLER:ADDRESS,ADDRESS arguments into a map from controller to addresses."""
     if given and export is not Export.ISCSI:
         raise refused(f"--portal is for iscsi: {export.value} has one address, which moves with the set (--address)")
     found: dict[str, tuple[str, ...]] = {}

@@ -1,4 +1,7 @@
-"""This controller's disks and arrays: looking at them, and work on them by commands that are shown first and taken back if one fails."""
+"""Local operations for `quorate storage`: running commands on this controller, and inspecting its disks and arrays.
+
+A change consists of steps. Their commands are shown first, then run, and rolled back if one of them fails.
+"""
 
 from __future__ import annotations
 
@@ -19,21 +22,20 @@ from ..failure import CommandFailed, Exit
 from ..staging import echo, is_agreed
 from .wanted import refused
 
-SAID_CHARS_MAX = 500
+SAID_CHARS_MAX = 500  # how much of a failed command's output is quoted
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Work(msgspec.Struct, frozen=True):
-    """One command of this machine. `back`: the command that takes it back; nothing where that cannot be done. `may_stay`: nobody needs it
-    to be taken back."""
+    """One command to run on this machine, and how to undo it."""
 
     command: tuple[str, ...]
-    back: tuple[str, ...] = ()
-    may_stay: bool = False
+    back: tuple[str, ...] = ()  # the command that undoes it; empty if it cannot be undone
+    may_stay: bool = False  # the step does not need to be undone in a rollback
 
 
 def execute(command: Sequence[str]) -> None:
-    """Run a command, for as long as it takes. Raises CommandFailed with what the program said last."""
+    """Run a command without a timeout. Raises CommandFailed with the end of the program's output."""
     environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
     try:
         done = subprocess.run(
@@ -63,9 +65,11 @@ def carry_out(
     last: Callable[[], None] | None = None,
     again: str = "",
 ) -> int:
-    """Show commands, ask, and run them. `last`: what is done after the commands, such as a change of the configuration. `after`: what
-    people should know then. `again`: how to do what is left, if not command by command. Raises CommandFailed, when all that could be taken
-    back was."""
+    """Show the steps, ask for confirmation, and run them. Raises CommandFailed, after rolling back as much as possible.
+
+    `commit` is called after the steps, for example to change the configuration. `final_notes` are printed on success.
+    `resume_hint` tells the user how to finish after a failure; by default the remaining commands are listed.
+    """
     if works:
         echo(["On this controller:", *(f"  {shlex.join(work.command)}" for work in works), ""])
     if dry_run:
@@ -94,7 +98,10 @@ def carry_out(
 
 
 def _taken_back(done: Sequence[Work], left: Sequence[Work], again: str = "") -> list[str]:
-    """Take back what was done, and return what to say of it. From a step on that has no way back, the rest is left to people."""
+    """Undo the completed steps, and return lines that report the outcome.
+
+    If a completed step cannot be undone, nothing is rolled back, and the lines tell the user what is left to do.
+    """
     done = [work for work in done if not work.may_stay]
     if any(not work.back for work in done):
         return ["what is left to do: " + (again or "; ".join(shlex.join(work.command) for work in left))]
@@ -107,7 +114,7 @@ def _taken_back(done: Sequence[Work], left: Sequence[Work], again: str = "") -> 
 
 
 def served_here(backend: Backend, name: str, now: int) -> SetState:
-    """The set, if this controller has it. Raises CommandFailed."""
+    """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     if not backend.live:
         raise refused(
             "this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
@@ -121,6 +128,7 @@ def served_here(backend: Backend, name: str, now: int) -> SetState:
 
 
 def state_of(backend: Backend, name: str, now: int) -> SetState:
+    """Return the state of the set with this name or resource id. Raises CommandFailed if there is none."""
     found = states(resources.look(backend, now))
     state = next((each for each in found if name in (each.each.name, each.each.resource)), None)
     if state is None:
@@ -129,11 +137,13 @@ def state_of(backend: Backend, name: str, now: int) -> SetState:
     return state
 
 
-# Disks and network interfaces of this machine, as far as looking at them changes nothing.
+# Read-only inspection of this machine's disks and network interfaces.
 
 
 class Devices:
-    """The block devices and network interfaces of this machine. `root`: where the machine's files are."""
+    """The block devices and network interfaces of this machine. `root` is the directory that contains /dev, /sys and
+    /proc.
+    """
 
     def __init__(self, root: str = "/") -> None:
         self._root = Path(root)
@@ -142,21 +152,23 @@ class Devices:
         return self._root / name.lstrip("/")
 
     def kernel_name(self, device: str) -> str:
-        """The kernel's name of a disk: one for each disk, by whatever name it is given; "" for one that is not here."""
+        """Return the kernel's name for a disk, which is the same for all paths to it, or "" if the disk does not exist
+        here.
+        """
         path = self._path(device)
         return path.resolve().name if path.exists() else ""
 
     def size(self, device: str) -> int | None:
-        """The size of a disk in bytes; None where the kernel does not tell."""
+        """Return the size of a disk in bytes, or None if the kernel does not report it."""
         try:
             return (
                 int(kernel.read_text(self._path(f"sys/class/block/{self.kernel_name(device)}/size"))) * 512
-            )  # its unit on every disk
+            )  # sysfs counts 512-byte sectors on every disk
         except (OSError, ValueError):
             return None
 
     def sector(self, device: str) -> int | None:
-        """The size of a disk's smallest request in bytes; None where the kernel does not tell."""
+        """Return the logical sector size of a disk in bytes, or None if the kernel does not report it."""
         try:
             return int(
                 self._path(f"sys/class/block/{self.kernel_name(device)}/queue/logical_block_size").read_text(
@@ -167,7 +179,7 @@ class Devices:
             return None
 
     def array(self, name: str, about: str) -> str:
-        """What md says of an array that runs here; "" where it does not."""
+        """Return a sysfs attribute of an md array, or "" if the array is not running here."""
         try:
             return self._path(f"sys/block/{name}/md/{about}").read_text(errors="replace").strip()
         except OSError:
@@ -177,12 +189,14 @@ class Devices:
         return int(self.array(array, "degraded") or 0)
 
     def member(self, array: str, device: str) -> list[str]:
-        """The words of a disk's state in the array; nothing for a disk that is not in it."""
+        """Return a disk's state flags in the array, such as `in_sync` or `faulty`. The list is empty if the disk is not
+        a member.
+        """
         known = self.kernel_name(device)
         return [word for word in self.array(array, f"dev-{known}/state").split(",") if word] if known else []
 
     def mounted_at(self, device: str) -> str:
-        """The mount point of a device; "" for one that is not mounted."""
+        """Return the mount point of a device, or "" if it is not mounted."""
         try:
             mounts = kernel.read_lines(self._path("proc/self/mounts"))
         except OSError:
@@ -191,7 +205,7 @@ class Devices:
         return next((words[1] for line in mounts if name and self.kernel_name((words := line.split())[0]) == name), "")
 
     def interfaces(self) -> list[str]:
-        """The names of the network interfaces. Nothing where there is no way to know."""
+        """Return the names of the network interfaces, or an empty list if they cannot be determined."""
         try:
             return sorted(map(kernel.decode_name, os.listdir(self._path("sys/class/net"))))
         except OSError:

@@ -1,4 +1,6 @@
-"""The values of the store in a file, and back."""
+"""Saves the values of the two-node key-value store to a file and restores them, for `quorate store backup` and
+`restore`.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +17,15 @@ from ..failure import CommandFailed, Exit
 from ..node_files import write_whole
 from .client import StoreConnection, failure
 
-PART_BYTES = REQUEST_BYTES_MAX - 4096
-ROW_BYTES = 16  # what a value takes beside itself, about
+PART_BYTES = REQUEST_BYTES_MAX - 4096  # the size limit for one part of a restore, which must fit in one request
+ROW_BYTES = 16  # approximate encoding overhead per key
 AGAIN_SECONDS, PATIENCE_SECONDS = 0.2, 10.0
 
 
 def taken(connection: StoreConnection, at: float) -> tuple[bytes, int]:
-    """The file, and how many keys are in it. `at`: the time of day."""
+    """Return the contents of a backup file and the number of keys in it. `wall_time` is recorded as the time of the
+    backup.
+    """
     looks = connection.looks()
     found = connection.ask(requests.Read(b"\0", b"\0"))
     if not isinstance(found, requests.Found):
@@ -32,14 +36,15 @@ def taken(connection: StoreConnection, at: float) -> tuple[bytes, int]:
 
 
 def write(file: Path, data: bytes) -> None:
-    """Write a backup. Only its owner may read it: Patroni's configuration may hold passwords."""
+    """Write a backup file that only its owner can read, because Patroni's configuration may contain passwords."""
     try:
         write_whole(file, data, 0o600)
-    except OSError as error:  # it names a file that is written beside this one
+    except OSError as error:  # the error names the temporary file, not this one
         raise CommandFailed(Exit.CANTCREAT, f"{file}: {error.strerror}") from None
 
 
 def read(file: Path) -> dict[bytes, bytes]:
+    """Read and decode a backup file. Raises CommandFailed."""
     try:
         with open(file, "rb") as opened:
             data = opened.read(backup.FILE_BYTES_MAX + 1)
@@ -52,7 +57,10 @@ def read(file: Path) -> dict[bytes, bytes]:
 
 
 def restore(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
-    """The last part changes everything at one stroke. If the answer to a part is lost, the restore must begin anew."""
+    """Send the values to the store in parts. The last part applies them all atomically.
+
+    If the reply to a part is lost, the restore must be started again from the beginning.
+    """
     number = secrets.randbits(60)
     parts = list(_parts(values))
     for place, rows in enumerate(parts):
@@ -60,6 +68,9 @@ def restore(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
 
 
 def _send(connection: StoreConnection, part: Refill) -> None:
+    """Send one part. Retry for a limited time while the store is unavailable, but only if the part certainly was not
+    applied.
+    """
     began = time.clock_gettime(time.CLOCK_BOOTTIME)
     while True:
         answer = connection.ask(requests.Restore(part))
@@ -72,7 +83,7 @@ def _send(connection: StoreConnection, part: Refill) -> None:
 
 
 def _parts(values: Mapping[bytes, bytes]) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
-    """Each small enough for one message; one part without anything where there is nothing."""
+    """Split the values into parts that each fit in one message. If there are no values, yield one empty part."""
     part: list[tuple[bytes, bytes]] = []
     size = 0
     for key, value in values.items():

@@ -25,28 +25,29 @@ _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command
 
 
 class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
-    """What to guard: either a `command` with its `environment`, or a block of the program `caller`.
+    """The job to guard: either a `command` with its `environment`, or a `with` block in the calling program."""
 
-    `fork_pipe` is the read end of a pipe whose write end the program and its forks have open."""
-
-    run_dir: bytes
+    run_dir: bytes  # the runtime directory, which contains the store's socket
     holder: str
     name: str
-    caller: int
+    caller: int  # the PID of the calling program
     command: tuple[bytes, ...] = ()
     environment: dict[bytes, bytes] = {}
+    # For a block: the read end of a pipe whose write end the program and its forks hold open.
     fork_pipe: int | None = None
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="Ready"):
-    """The guardian is out of reach of signals for the caller's process group. `main_pid` will run the command."""
+    """The guardian no longer receives signals that are sent to the caller's process group. The process `main_pid` will
+    run the command.
+    """
 
     pid: int
     main_pid: int
 
 
 class Begin(msgspec.Struct, frozen=True, tag="Begin"):
-    """The caller has the name. It stays taken at least until `keep_until`, in seconds of CLOCK_BOOTTIME."""
+    """The caller has acquired the claim. It stays held at least until `keep_until`, in seconds of CLOCK_BOOTTIME."""
 
     keep_until: float
 
@@ -60,12 +61,13 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True, tag="Finished"):
 
     returncode: int = 0  # negative for a signal
     start_errno: int = 0  # why the command could not be started
-    is_lost: bool = False  # the node lost the name, and the job was killed
-    has_leftovers: bool = False  # processes of the job still run, so the guardian will release the name
+    is_lost: bool = False  # the node lost the claim, and the job was killed
+    # processes of the job are still running, so the guardian will release the claim
+    has_leftovers: bool = False
 
 
 class Dismiss(msgspec.Struct, frozen=True, tag="Dismiss"):
-    """The name is released, or was never taken."""
+    """The claim has been released, or was never acquired."""
 
 
 Message = Order | Ready | Begin | BlockLeft | Finished | Dismiss
@@ -94,7 +96,9 @@ def socket_pair() -> tuple[socket.socket, socket.socket]:
 
 
 def above_stdio(descriptor: int) -> int:
-    """Move a descriptor to 3 or above. A new one takes the place of a standard stream if the caller has closed that."""
+    """Move a descriptor to 3 or above. If the caller has closed a standard stream, a new descriptor would otherwise
+    take its place.
+    """
     try:
         return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, 3)
     finally:

@@ -1,4 +1,6 @@
-"""A connection to the store of this node: one question after the other, with a time limit."""
+"""A blocking client for this node's instance of the two-node key-value store. It sends one request at a time, with a
+timeout.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +23,17 @@ ANSWER_SECONDS = 10.0
 
 
 class Absent(CommandFailed):
-    """The failure that no store answers on this node."""
+    """The store on this node does not respond."""
 
 
 class StoreConnection:
-    """Use as a context manager or call `close`. It connects with the first question, and again after `Absent`.
+    """A connection to the local store. Use it as a context manager, or call `close`.
 
-    `is_claim_in_doubt` says that a claim was requested, and that no answer has said since whether it was granted."""
+    It connects on the first request, and reconnects after `StoreUnreachable`.
+
+    `is_claim_in_doubt` is true if a claim (a named lock) was requested and no reply has said since whether it was
+    granted.
+    """
 
     def __init__(self, environ: Mapping[str, str], seconds: float = ANSWER_SECONDS) -> None:
         self._seconds = seconds
@@ -48,7 +54,7 @@ class StoreConnection:
             self._socket = None
 
     def looks(self) -> requests.StoreState:
-        """How the store is."""
+        """Request the current state of the store, and return it."""
         answer = self.ask(requests.AskState())
         if not isinstance(answer, requests.StoreState):
             raise failure(answer)
@@ -57,7 +63,9 @@ class StoreConnection:
     def ask(
         self, request: requests.Request | requests.AskState | requests.Accept | requests.Part
     ) -> requests.Reply | requests.StoreState:
-        """Send a request to the store, and return its answer. Raises Absent(102), CommandFailed(4) without permission."""
+        """Send a request to the store, and return its reply. Raises StoreUnreachable(102), or CommandFailed(4) if
+        permission is denied.
+        """
         self._number += 1
         try:
             if self._socket is None:
@@ -76,7 +84,7 @@ class StoreConnection:
                     answer, requests.Watching | requests.Seen | requests.WatchEnded
                 ):
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
-                        self.close()  # as the store does
+                        self.close()  # the store closes its end too
                     if isinstance(answer, requests.Claimed):
                         self.is_claim_in_doubt = False
                     elif not (isinstance(answer, requests.Unavailable) and answer.may_count):
@@ -97,14 +105,14 @@ class StoreConnection:
 
 
 def sentence(answer: requests.Unavailable | requests.Refused) -> str:
-    """Why it was not done."""
+    """Return the message that explains why the store did not execute a request."""
     if isinstance(answer, requests.Refused):
         return in_words(say(f"store.{answer.code}", node=answer.about))
     return in_words(why_not(answer))
 
 
 def failure(answer: requests.Reply | requests.StoreState) -> CommandFailed:
-    """The failure for an answer that is none to the question."""
+    """Return the error to raise for a reply that is not the expected result of the request."""
     if isinstance(answer, requests.Unavailable):
         return CommandFailed(Exit.TEMPFAIL, sentence(answer))
     if isinstance(answer, requests.Refused):

@@ -1,7 +1,10 @@
-"""The guardian of a claim: a process that outlives its caller, so that the name is held exactly as long as the job runs.
+"""The guardian of a claim: a process that outlives its caller, so that the claim is held exactly as long as the job
+runs.
 
-It renews the claim, has the job killed if the node loses it, and releases it whenever the caller cannot: the caller was killed, got no
-answer from the store, or returned while processes of the job still ran. `guarding` starts it, and `channel` has the protocol.
+A claim is a named lock in the two-node store, and the job is the command or `with` block that runs under it. The
+guardian renews the claim and has the job killed if the node loses it. It also releases the claim whenever the caller
+cannot: the caller was killed, got no reply from the store, or returned while processes of the job were still running.
+`guarding` starts the guardian, and `channel` defines the protocol.
 """
 
 from __future__ import annotations
@@ -24,13 +27,18 @@ from .jobs import BlockJob, CommandJob
 from .releasing import release_patiently
 
 POLL_SECONDS = 1.0
-GONE_SECONDS = 5.0  # without any answer the node has left, and another one may have the claim after 15 s
+# After this long without a reply, the node is assumed to have left. Another node may get the claim after 15 s.
+GONE_SECONDS = 5.0
 GRACE_SECONDS = 0.3  # for processes that exit together with the main process
 GRACE_POLL_SECONDS = 0.02
 _IGNORED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
 class Guardian:
+    """The main logic of the guardian process: it starts the job, renews the claim while the job runs, and sees that the
+    claim is released.
+    """
+
     def __init__(
         self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection
     ) -> None:
@@ -40,14 +48,15 @@ class Guardian:
         self._is_store_disabled = False
 
     def run(self) -> None:
-        """Guard the claim. Raises CommandFailed if the name cannot be released."""
+        """Guard the claim. Raises CommandFailed if it cannot be released."""
         signal.signal(signal.SIGTERM, self._on_sigterm)
         send(self._channel, Ready(pid=os.getpid(), main_pid=self._job.main_pid))
         message = receive(self._channel)
         if not isinstance(message, Begin):
             self._job.cancel()
             if not isinstance(message, Dismiss):
-                # The store may read the caller's last request after the first release, because that comes on another connection.
+                # Release twice: the caller's last request uses another connection, so the store may read it after the
+                # first release.
                 self._release()
                 self._release()
         elif start_errno := self._job.start():
@@ -59,7 +68,9 @@ class Guardian:
             self._release(message.keep_until)
 
     def _wait_for_job(self) -> Finished | None:
-        """Keep the claim until no process of the job is left. Return what the caller must be sent, or None if it has its report."""
+        """Keep the claim until no process of the job is left. Return the report for the caller, or None if it was
+        already sent.
+        """
         wakeup = _wake_on_child_exit()
         sources = select.poll()
         sources.register(wakeup, select.POLLIN)
@@ -95,7 +106,9 @@ class Guardian:
         return None if is_reported else Finished(returncode=self._job.returncode, is_lost=is_lost)
 
     def _renew(self) -> bool:
-        """Return whether this node still has the claim. It stays while the store waits for the other node."""
+        """Renew the claim, and return whether this node still holds it. The claim stays valid while the store waits for
+        the other node.
+        """
         try:
             answer = self._connection.ask(requests.Claim(self._order.name, 0, self._order.holder))
         except CommandFailed:
@@ -103,7 +116,7 @@ class Guardian:
         if isinstance(answer, requests.Unavailable) and answer.code in (
             "many-programs",
             "acls-unknown",
-        ):  # the store has not looked
+        ):  # the store rejected the request without checking the claim
             return holding.now() - self._confirmed_at < GONE_SECONDS
         self._confirmed_at = holding.now()
         if isinstance(answer, requests.Claimed):
@@ -114,11 +127,13 @@ class Guardian:
         )
 
     def _on_sigterm(self, *_: object) -> None:
-        """Shorten the wait for the store after the job. The job itself is still guarded, because it may take long to exit."""
+        """Shorten the wait for the store after the job. The job itself is still guarded, because it may take a long
+        time to exit.
+        """
         self._is_terminated = True
 
     def _hand_over(self, finished: Finished, keep_until: float = 0.0) -> None:
-        """Let the caller release the name, and do it here if the caller does not."""
+        """Let the caller release the claim, and release it here if the caller does not."""
         send(self._channel, finished)
         if not isinstance(receive(self._channel), Dismiss):
             self._release(keep_until)
@@ -144,7 +159,9 @@ def _wake_on_child_exit() -> int:
 
 
 def _detach(kept: list[int]) -> None:
-    """Leave the caller's session, and close its descriptors: whoever reads the job's output must not wait for the guardian."""
+    """Leave the caller's session and close its descriptors, so that a reader of the job's output does not wait for the
+    guardian.
+    """
     for number in _IGNORED:
         signal.signal(number, signal.SIG_IGN)
     os.setsid()
@@ -154,11 +171,14 @@ def _detach(kept: list[int]) -> None:
         os.dup2(null, descriptor)
     for descriptor in map(int, os.listdir("/proc/self/fd")):
         if descriptor > 2 and descriptor not in kept:
-            os.closerange(descriptor, descriptor + 1)  # unlike `close`, it accepts the one that the listing itself used
+            # unlike `close`, this tolerates the descriptor that the listing itself used
+            os.closerange(descriptor, descriptor + 1)
 
 
 def main() -> None:
-    """Guard one claim. The first argument is the descriptor of the channel; the second is the name, for people who read `ps`."""
+    """Guard one claim. The first argument is the channel's descriptor. The second is the claim's name, which is only
+    there to show in `ps`.
+    """
     channel = socket.socket(fileno=int(sys.argv[1]))
     order = receive(channel)
     if (

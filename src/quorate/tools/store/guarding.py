@@ -1,4 +1,8 @@
-"""The caller's part of a claim for a job: start its guardian, take the name, and release it or leave that to the guardian."""
+"""The caller's part of running a job under a claim (a named lock that at most one node holds).
+
+The caller starts the guardian, a helper process that keeps the claim while the job runs. It then acquires the claim,
+and finally releases it or leaves that to the guardian. `quorate claim` and `quorate.claims` use this module.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +24,15 @@ from .client import StoreConnection
 from .jobs import marker
 from .processes import GUARDIAN_MODULE
 
-UNDECIDED_SECONDS_MAX = 120.0  # longer than a fencing, or a restart of quorate
+UNDECIDED_SECONDS_MAX = 120.0  # longer than fencing or a restart of quorate takes
 
 
 class GuardedClaim:
-    """A claim for one `command`, or for a block of this program if there is none. Call `close` at the end.
+    """A claim for one `command`, or for a `with` block of this program if no command is given. Call `close` at the end.
 
-    The guardian runs before the name is requested, so there is no moment in which killing this process would leave the name taken. Raises
-    CommandFailed if it cannot be started."""
+    The guardian is started before the claim is requested, so killing this process can never leave the claim held.
+    Raises CommandFailed if the guardian cannot be started.
+    """
 
     def __init__(
         self,
@@ -37,7 +42,7 @@ class GuardedClaim:
         environment: Mapping[bytes, bytes] | None = None,
     ) -> None:
         self._connection, self._name = connection, name
-        self._holder = secrets.token_hex(8)  # it excludes all others on this node
+        self._holder = secrets.token_hex(8)  # a unique token, which excludes all other holders on this node
         self._owner_pid = os.getpid()
         self._may_hold = False
         self._keep_until = 0.0
@@ -51,10 +56,12 @@ class GuardedClaim:
             ) from None
 
     def take(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.Claimed:
-        """Ask for the name, and return who has it then. Once the job has started, the name stays taken for at least `keep_seconds`.
+        """Request the claim, and return its current owner. Once the job has started, the claim is held for at least
+        `keep_seconds`.
 
-        Such a job is due once, so it waits for a store that cannot decide. It gives up long before the claim of another node, which may
-        have run the job meanwhile, expires."""
+        A job with `keep_seconds` is meant to run once per period, so this waits for a store that cannot decide yet. It
+        gives up long before the claim of another node, which may have run the job meanwhile, would expire.
+        """
         self._may_hold = True
         try:
             retry_seconds = min(keep_seconds / 2, UNDECIDED_SECONDS_MAX)
@@ -84,7 +91,9 @@ class GuardedClaim:
         return message if isinstance(message, Finished) else None
 
     def leave_block(self) -> None:
-        """End the block, and release the name unless processes are left. In a fork of the program, this releases nothing."""
+        """End the block, and release the claim unless processes are left. In a fork of the program, this releases
+        nothing.
+        """
         self._close_fork_pipe()
         if os.getpid() == self._owner_pid:
             send(self._channel, BlockLeft())
@@ -93,7 +102,10 @@ class GuardedClaim:
     def release(
         self, finished: Finished | None, *, is_late: Callable[[CommandFailed], None] = lambda why: None
     ) -> None:
-        """Release the name unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying."""
+        """Release the claim unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying.
+
+        `on_delay` is called once if the release takes a while.
+        """
         if finished is not None and finished.has_leftovers:
             return
         keep_until = 0.0 if finished is not None and finished.start_errno else self._keep_until
@@ -101,7 +113,7 @@ class GuardedClaim:
         self._may_hold = False
 
     def close(self) -> None:
-        """Dismiss the guardian, or leave the name to it if it may still be taken."""
+        """Dismiss the guardian, or leave the release to it if the claim may still be held."""
         self._close_fork_pipe()
         with self._channel:
             if os.getpid() != self._owner_pid:
@@ -151,6 +163,7 @@ class GuardedClaim:
 
 
 def _spawn(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:
+    """Start the process that forks the guardian, and pass it the descriptors `channel` and `fork_pipe`."""
     words = python.module(GUARDIAN_MODULE, str(channel), name.replace("\0", ""))
     former_mask = signal.pthread_sigmask(
         signal.SIG_BLOCK, {signal.SIGINT}

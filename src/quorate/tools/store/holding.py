@@ -1,4 +1,6 @@
-"""Take a name in the store, perhaps after waiting for it, and give it back."""
+"""Acquires and releases claims in the two-node store, with waiting and retries. A claim is a named lock that at most
+one node holds.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +13,12 @@ from quorate.model.store import requests
 from ..failure import CommandFailed, Exit
 from .client import Absent, StoreConnection, failure
 
+# The pause between two attempts.
 AGAIN_SECONDS = 0.5
-BLINK_SECONDS = 3.0  # a process of the store is replaced, or the nodes have just met
-GIVE_BACK_SECONDS = 120.0  # for a claim that ends with its command: longer than a fencing, or a start of quorate
+# How long a brief outage is tolerated: a process of the store is being replaced, or the nodes have just connected.
+BLINK_SECONDS = 3.0
+# How long the release of a job's claim is retried. This is longer than fencing or a start of quorate takes.
+GIVE_BACK_SECONDS = 120.0
 _SHORT = ("meeting", "starting", "too-many", "many-programs")
 
 
@@ -30,11 +35,13 @@ def take(
     wait_seconds: float = 0.0,
     retry_seconds: float = 0.0,
 ) -> requests.Claimed:
-    """Ask for a name, and return who has it then. The request can be repeated, so it is sent again if its answer was lost.
+    """Request a claim, and return its current owner. The request is idempotent, so it is sent again if its reply was
+    lost.
 
-    A name that somebody else has is awaited for `wait_seconds`. A store that cannot decide is awaited for as long, or for `retry_seconds`
-    if that is longer; then this raises CommandFailed."""
-    if math.isnan(wait_seconds):  # no time would ever be longer
+    If the claim is held by another owner, wait up to `wait_seconds` for it. If the store cannot decide, wait for
+    `wait_seconds` or `retry_seconds`, whichever is longer, and then raise CommandFailed.
+    """
+    if math.isnan(wait_seconds):  # the elapsed time would never exceed NaN
         raise CommandFailed(Exit.USAGE, "The time to wait must be a number of seconds, not nan")
     began, retry_seconds = now(), max(retry_seconds, wait_seconds)
     while True:
@@ -66,10 +73,13 @@ def give_back(
     is_single_try: bool = False,
     is_late: Callable[[CommandFailed], None] = lambda why: None,
 ) -> requests.Claimed:
-    """Release a name, and return who has it then. Before `keep_until` (by `now`), the holder's claim is set to expire at that time instead.
+    """Release a claim, and return its owner afterwards.
 
-    The claim of a `holder` must be released even if it was lost, because a store that starts again still has it. So this is tried for
-    longer, and `is_late` is called once if it takes a while."""
+    Before `keep_until` (on the clock of `now`), the holder's claim is set to expire at that time instead.
+
+    The claim of a `holder` must be released even if it was lost, because a restarted store still has it. So that
+    release is retried for longer, and `on_delay` is called once if it takes a while.
+    """
     began, is_told = now(), False
     while True:
         ttl_ms = math.ceil(1000 * (keep_until - now()))
@@ -77,7 +87,7 @@ def give_back(
             answer = connection.ask(
                 requests.Claim(name, ttl_ms, holder) if holder and ttl_ms > 0 else requests.Release(name, holder)
             )
-        except Absent as error:  # the store's process is replaced, or quorate starts again
+        except Absent as error:  # the store's process is being replaced, or quorate is restarting
             why: CommandFailed = error
         else:
             if isinstance(answer, requests.Claimed):

@@ -1,4 +1,9 @@
-"""The two kinds of job that a guardian waits for: a command with its descendants, and a `with` block with the processes that it started."""
+"""The two kinds of job that can run under a claim: a command with its descendants, and a `with` block with the
+processes that it started.
+
+A claim is a named lock that at most one node holds. Its guardian process uses these classes to start, watch and kill
+the job.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +22,22 @@ from .channel import Order, socket_pair
 
 
 def marker(holder: str) -> str:
-    """Return the environment variable that the processes of a block inherit."""
+    """Return the name of the environment variable that the processes of a block inherit."""
     return f"QUORATE_CLAIM_{holder}"
 
 
 class CommandJob:
-    """A command. The guardian is a subreaper, so every process of the job stays below it, however it detaches itself.
+    """A job that is a command. The guardian is a subreaper, so every process of the job remains its descendant, even if
+    it daemonizes.
 
-    The main process is forked at once and waits for `start`. So it keeps the caller's process group, terminal, descriptors and working
-    directory, as under flock(1), while the guardian gives up all of these."""
+    The main process is forked at once and waits for `start`. It therefore keeps the caller's process group, terminal,
+    descriptors and working directory, as under flock(1), while the guardian gives all of these up.
+    """
 
     def __init__(self, order: Order, channel: socket.socket) -> None:
         processes.set_subreaper(True)
         self.returncode = 0
-        self.has_ended = False  # the main process
+        self.has_ended = False  # whether the main process has exited
         self._trigger, other_end = socket_pair()
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if it is ignored, the kernel discards exit codes
         self.main_pid = os.fork()
@@ -46,7 +53,7 @@ class CommandJob:
         with (
             self._trigger,
             contextlib.suppress(ConnectionError),
-        ):  # a signal has killed the main process, which `is_running` finds
+        ):  # a signal has killed the main process; `is_running` will notice
             self._trigger.sendall(b"!")
             return int(self._trigger.recv(16) or 0)
         return 0
@@ -68,7 +75,7 @@ class CommandJob:
         return True
 
     def on_caller_done(self) -> None:
-        """The command goes on if its caller is killed."""
+        """Do nothing: the command keeps running if its caller is killed."""
 
     def on_claim_lost(self) -> None:
         self.stop()
@@ -78,6 +85,9 @@ class CommandJob:
 
 
 def _exec_when_triggered(order: Order, trigger: int) -> NoReturn:
+    """In the forked main process, wait for a byte on `trigger`, and then execute the command. On failure, write the
+    errno back.
+    """
     try:
         if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
             signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -103,16 +113,18 @@ def _exec(command: tuple[bytes, ...], environment: dict[bytes, bytes]) -> NoRetu
 
 
 class BlockJob:
-    """A `with` block of another program. Its processes are not below the guardian, so they are recognised in three ways.
+    """A job that is a `with` block in another program. Its processes are not descendants of the guardian, so they are
+    recognized in three ways.
 
-    A fork has the write end of a pipe open. A program that was executed has `marker` in its environment. And whatever was once seen below
-    the program, or below another process of the job, is remembered."""
+    A fork holds the write end of a pipe open. An executed program has the `marker_variable` in its environment. Any
+    process that was once seen as a descendant of the program, or of another process of the job, is remembered.
+    """
 
     main_pid = 0
     returncode = 0
 
     def __init__(self, order: Order, fork_pipe: int, channel: socket.socket) -> None:
-        self.has_ended = False  # the block
+        self.has_ended = False  # whether the block has ended
         self.descriptors = [fork_pipe]
         self._caller = order.caller
         self._marker = f"{marker(order.holder)}=".encode()
@@ -127,7 +139,7 @@ class BlockJob:
         return 0
 
     def cancel(self) -> None:
-        """Nothing was prepared."""
+        """Do nothing: a block has nothing to clean up before it starts."""
 
     def is_running(self) -> bool:
         if not self.has_ended:
@@ -142,7 +154,7 @@ class BlockJob:
             self.has_ended = True
 
     def on_claim_lost(self) -> None:
-        """A library does not kill the program that uses it, unless the store is disabled (`stop`)."""
+        """Do nothing: a library must not kill the program that uses it, unless the store is disabled (see `stop`)."""
 
     def stop(self) -> None:
         """Kill the processes of the block, and the program while it is in the block."""

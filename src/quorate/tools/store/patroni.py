@@ -1,4 +1,7 @@
-"""`quorate store status --patroni`: what Patroni's own configuration needs, so that the store is its etcd; and whether it answers there."""
+"""`quorate store status --patroni`: print the settings that make Patroni use quorate's two-node store as its etcd.
+
+The command also checks that the store responds at that address.
+"""
 
 from __future__ import annotations
 
@@ -38,13 +41,13 @@ watchdog:
 
 
 class Database(msgspec.Struct, frozen=True):
-    """The part of Patroni's key `config` of a cluster that matters here, with its default."""
+    """The relevant part of a Patroni cluster's `config` key, with Patroni's default."""
 
     retry_timeout: float = 10.0
 
 
 def databases(connection: StoreConnection) -> dict[str, Database]:
-    """Patroni's clusters in the store, by their scope; none while it cannot be read. Raises CommandFailed."""
+    """Return the Patroni clusters in the store by scope, or none while the store cannot be read. Raises CommandFailed."""
     answer = connection.ask(Read(b"/", b"0", is_fresh=False))
     rows = dict(answer.rows) if isinstance(answer, Found) else {}
     found = {}
@@ -60,7 +63,9 @@ def databases(connection: StoreConnection) -> dict[str, Database]:
 
 
 def show() -> int:
-    """The command. What is wrong is said beside the lines: they are right all the same."""
+    """Print the Patroni settings, and return the exit code. Problems go to stderr as warnings, because the settings are
+    valid regardless.
+    """
     try:
         settings = read_settings(config_path(None))
     except SettingsError as error:
@@ -73,14 +78,16 @@ def show() -> int:
     with (
         contextlib.suppress(CommandFailed),
         StoreConnection(os.environ) as connection,
-    ):  # who asks may not read the keys: it is only a hint
+    ):  # the user may lack permission to read the keys, and this is only a hint
         for scope in databases(connection):
             click.echo(f"note: {in_words(say('store.scope-in-use', scope=scope))}", err=True)
     return 0
 
 
 def lines(settings: Settings) -> str:
-    """The lines for Patroni's configuration. Raises CommandFailed where the store is no etcd on this node."""
+    """Return the lines for Patroni's configuration. Raises CommandFailed if the store does not serve the etcd API on
+    this node.
+    """
     table = settings.store
     if settings.node not in table.nodes or table.listen is None:
         raise CommandFailed(Exit.CONFIG, in_words(say("store.no-listen", port=ETCD_PORT)))
@@ -90,7 +97,7 @@ def lines(settings: Settings) -> str:
 
 
 def problem(listen: tuple[str, int]) -> str:
-    """Why Patroni would not get on there now; "": it would."""
+    """Probe the store's etcd endpoint. Return why Patroni could not use it now, or "" if it could."""
     connection = http.client.HTTPConnection(*listen, timeout=ANSWER_SECONDS)
     try:
         connection.request("GET", "/version")

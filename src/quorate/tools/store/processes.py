@@ -1,4 +1,9 @@
-"""Find and signal the processes of a job that runs under a claim. Source: proc(5), prctl(2)."""
+"""Finds and signals the processes of a job that runs under a claim (a named lock that at most one node holds).
+
+The guardian is the helper process that keeps a claim while its job runs.
+
+Source: proc(5), prctl(2).
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,9 @@ _PR_SET_CHILD_SUBREAPER = 36
 
 
 class Process(msgspec.Struct, frozen=True, kw_only=True):
-    """A live process. `started` is in clock ticks since the boot, and tells it from a later process with the same PID."""
+    """A live process. `started` is its start time in clock ticks since boot, which distinguishes it from a later
+    process with the same PID.
+    """
 
     pid: int
     parent: int
@@ -35,7 +42,7 @@ class Process(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def all_processes() -> list[Process]:
-    """Return all processes but zombies."""
+    """Return all processes except zombies."""
     processes = []
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
         fields = proc_file(pid, "stat").rpartition(b")")[2].split()
@@ -45,7 +52,7 @@ def all_processes() -> list[Process]:
 
 
 def proc_file(pid: int, name: str) -> bytes:
-    """Return a file of /proc/PID, or nothing if the process has exited or may not be inspected."""
+    """Return the contents of a file in /proc/PID, or b"" if the process has exited or may not be inspected."""
     try:
         return Path(f"/proc/{pid}/{name}").read_bytes()
     except OSError:
@@ -53,7 +60,7 @@ def proc_file(pid: int, name: str) -> bytes:
 
 
 def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> list[Process]:
-    """Return the roots and all processes below them, each once."""
+    """Return the roots and all their descendants, without duplicates."""
     children = defaultdict[int, list[Process]](list)
     for process in processes:
         children[process.parent].append(process)
@@ -64,16 +71,20 @@ def with_descendants(roots: Iterable[Process], processes: Iterable[Process]) -> 
 
 
 def descendants(pid: int, *, without: frozenset[tuple[int, int]] = frozenset()) -> list[Process]:
-    """Return the processes below `pid`, but for the children that `without` identifies and what is below these.
+    """Return the descendants of `pid`, except the children whose identity is in `without` and their descendants.
 
-    The guardians of nested claims are left out, because they must live to release their names."""
+    The guardians of nested claims are left out, because they must survive to release their claims.
+    """
     processes = all_processes()
     children = [process for process in processes if process.parent == pid and process.identity not in without]
     return [process for process in with_descendants(children, processes) if not is_guardian(process)]
 
 
 def is_guardian(process: Process) -> bool:
-    """Return whether this is the guardian of a claim. A command that is about to start has the same command line, but leads no group."""
+    """Return whether a process is the guardian of a claim.
+
+    A command that is about to start has the same command line, but it is not a process group leader.
+    """
     return process.group == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
         b"-m",
         GUARDIAN_MODULE.encode(),

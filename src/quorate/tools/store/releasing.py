@@ -1,7 +1,8 @@
-"""How long the guardian of a claim tries to release a name whose job is over.
+"""The retry policy with which a guardian process releases a claim (a named lock in the two-node store) after its job
+has finished.
 
-Nothing else releases it before the node is off, and a store that starts again still has it. So the guardian waits for any store that may
-yet accept the release, but it must not stay for ever, or delay a shutdown.
+Nothing else releases the claim until the node is off, and a restarted store still has it. So the guardian waits for any
+store that may yet accept the release. However, it must not linger forever or delay a shutdown.
 """
 
 from __future__ import annotations
@@ -23,8 +24,10 @@ def release_patiently(
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
 
-    It waits without a limit for a store that cannot decide yet, and `ABSENT_SECONDS` for one that does not answer. Once `is_terminated`,
-    it waits only as long as a fencing takes, or the replacement of the store's process."""
+    Wait indefinitely for a store that cannot decide yet, and for `ABSENT_SECONDS` for one that does not respond. Once
+    `is_terminated` returns true, wait only as long as fencing takes in the first case, and as long as replacing the
+    store's process takes in the second.
+    """
     answered_at = unterminated_at = holding.now()
     pause_seconds = holding.AGAIN_SECONDS
     while True:

@@ -1,6 +1,7 @@
-"""What `quorate claim` does while its command runs: pass signals on, and stand in if the guardian is killed.
+"""What `quorate claim` does while its command runs: it forwards signals, and kills the job if the guardian is killed.
 
-The command is in the caller's process group, as under flock(1). So the terminal, Ctrl-C and Ctrl-Z need no help.
+The guardian is the helper process that keeps the claim (a named lock) while the command runs. The command stays in the
+caller's process group, as under flock(1), so the terminal, Ctrl-C and Ctrl-Z need no special handling.
 """
 
 from __future__ import annotations
@@ -19,18 +20,19 @@ from .client import StoreConnection
 from .guarding import GuardedClaim
 
 _FORWARDED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
-_WAKE_UP = signal.SIGURG  # harmless if it is left over
+_WAKE_UP = signal.SIGURG  # has no effect if it is still pending afterwards
 _SI_KERNEL = 0x80  # the `si_code` of a signal from the terminal
 
 
 class GuardedCommand:
-    """A command that waits for its claim. Use it as a context manager.
+    """A command that is started once its claim is acquired. Use it as a context manager.
 
-    After `run`, `is_interrupted` says that Ctrl-C or SIGINT has ended the command."""
+    After `run`, `is_interrupted` is true if Ctrl-C or SIGINT terminated the command.
+    """
 
     def __init__(self, connection: StoreConnection, name: str, command: Sequence[str]) -> None:
         self.is_interrupted = False
-        # A shell that ran `exec quorate claim` may have left children, which are not the job's.
+        # A shell that ran `exec quorate claim` may have left children, which do not belong to the job.
         self._strangers = frozenset(process.identity for process in processes.descendants(os.getpid()))
         processes.set_subreaper(True)
         self.claim = GuardedClaim(connection, name, command, _caller_environment())
@@ -46,7 +48,7 @@ class GuardedCommand:
         """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
         forwarded = {
             number for number in _FORWARDED if signal.getsignal(number) is not signal.SIG_IGN
-        }  # as under nohup
+        }  # ignored signals stay ignored, as under nohup
         interrupts = list[signal.struct_siginfo]()
         former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded, _WAKE_UP})
         try:
@@ -74,7 +76,9 @@ class GuardedCommand:
         return processes.descendants(os.getpid(), without=self._strangers)
 
     def _forward(self, received: signal.struct_siginfo) -> None:
-        """Pass a signal to the job's processes in the process group of its main process, unless the terminal has sent it there already."""
+        """Forward a signal to the job's processes in the process group of its main process, unless the terminal has
+        already sent it there.
+        """
         job = self._job_processes()
         group = next((process.group for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())
         if not (_is_from_keyboard(received) and group == os.getpgrp()):
@@ -82,7 +86,10 @@ class GuardedCommand:
 
 
 def exit_by_interrupt() -> NoReturn:
-    """Die of SIGINT. After an ordinary exit, even with 130, a shell takes Ctrl-C for handled and goes on with its script."""
+    """Terminate this process with SIGINT.
+
+    After an ordinary exit, even with status 130, a shell assumes that Ctrl-C was handled and continues its script.
+    """
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.raise_signal(signal.SIGINT)
     sys.exit(128 + signal.SIGINT)  # the init process of a container cannot signal itself

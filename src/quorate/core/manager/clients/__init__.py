@@ -1,4 +1,4 @@
-"""What the clients of this node ask for, and the answers."""
+"""Handles the requests that clients, such as `cibadmin` and `crm_mon`, send to this node's manager."""
 
 from .requests import Requests
 

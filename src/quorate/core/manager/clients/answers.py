@@ -1,4 +1,4 @@
-"""Answers to clients, with Pacemaker's exit codes."""
+"""Builds the effects that send replies to clients, and defines the Pacemaker exit codes that the replies carry."""
 
 from __future__ import annotations
 
@@ -15,12 +15,16 @@ RC_DISCONNECTED, RC_NO_SUCH, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE, RC_TIMEOUT 
 
 
 def reply(event: ev.Asked, rc: int = 0, message: Said = "", data: Any = None) -> fx.Answer:
-    """To what was asked just now."""
+    """Return the effect that replies to the request in `event`."""
     return answer(event.client, event.request.serial, rc, message, data)
 
 
 def answer(client: int, serial: int, rc: int, message: Said, data: Any) -> fx.Answer:
-    """The effect that answers a client. It has the message in words, and beside them the sentence where there is one."""
+    """Return the effect that replies to a client's request with this serial number.
+
+    The reply carries the message as plain text. If `message` is a localized message (`Sentence`), the reply also
+    carries that, in `said`.
+    """
     said = message if isinstance(message, Sentence) else None
     return fx.Answer(
         client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=said)

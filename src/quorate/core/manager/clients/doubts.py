@@ -1,8 +1,10 @@
-"""Words of people that a living node contradicts: that it is off, that its services may be taken over, that it is no member any more, or
-that another machine, or another name, takes its place.
+"""Refuses operator requests that treat a node as dead while it shows signs of life.
 
-Decided here: that such a word is refused, unless it is forced. It waits for a moment before: whoever has just cut the power need not say it
-twice, and signs of life are looked at again meanwhile.
+These requests are checked: confirming that a node is off, allowing the failover of its services, removing it, replacing
+its machine, and renaming it. A forced request is not checked.
+
+A request is held for a few seconds before it is refused, and the signs of life are checked again meanwhile. So an
+operator who has just cut the power does not have to repeat the command.
 """
 
 from __future__ import annotations
@@ -22,16 +24,22 @@ from ..cluster import KnownCluster
 from ..settings import AgreedSettings
 from ..signs import Signs
 
-MOMENT_NS = 6 * SECOND  # two looks of `host/manager/absent_nodes`, and their way through the log
-HELD_MAX = 100  # for one more, the oldest is refused
+# How long a request is held: two probes by `host/manager/absent_nodes`, plus the time for their results to pass through
+# the replicated log.
+MOMENT_NS = 6 * SECOND
+HELD_MAX = 100  # if more requests are held, the oldest is refused
 
 
 class _Held(msgspec.Struct, frozen=True):
+    """A request that is held because its target shows signs of life."""
+
     event: ev.Asked
-    until: int
+    until: int  # when the request is refused, in ns
 
 
 class Doubts:
+    """Holds the requests whose target shows signs of life, until the signs disappear or the time is up."""
+
     def __init__(self, cluster: KnownCluster, signs: Signs, settings: AgreedSettings) -> None:
         self._cluster = cluster
         self._signs = signs
@@ -42,7 +50,9 @@ class Doubts:
         return len(self._held)
 
     def holds(self, event: ev.Asked, now: int) -> bool:
-        """Whether this request waits now; `due` gives it back."""
+        """Hold the request if its target shows signs of life, and return whether it is held. `take_due` returns it
+        later.
+        """
         if self.objection(event) is None:
             return False
         self._held.append(_Held(event, now + MOMENT_NS))
@@ -52,7 +62,10 @@ class Doubts:
         self._held = [each for each in self._held if each.event.client != client]
 
     def due(self, now: int) -> Iterator[tuple[ev.Asked, Sentence | None]]:
-        """What has waited, each with what is against it; None: it may go on."""
+        """Release the requests that need not wait any longer.
+
+        Yield each with the reason to refuse it, or with None if it may be executed.
+        """
         held, self._held = self._held, []
         for left, each in zip(range(len(held), 0, -1), held, strict=True):
             objection = self.objection(each.event)
@@ -62,6 +75,7 @@ class Doubts:
                 self._held.append(each)
 
     def objection(self, event: ev.Asked) -> Sentence | None:
+        """Return the reason to refuse the request because its target is alive, or None."""
         match event.request:
             case protocol.FenceConfirmed(forced=False, target=name):
                 return self._said("refusals.alive-not-off", name)
@@ -81,13 +95,19 @@ class Doubts:
         return None
 
     def _of_removal(self, name: str) -> Sentence | None:
-        """No force removes a node whose services may run."""
+        """Return the reason not to remove a node that is alive, or None.
+
+        A node whose services may still run cannot be removed even by force.
+        """
         return self._said(
             "refusals.alive-no-removal" if self._has_stopped(name) else "refusals.alive-fence-first", name
         )
 
     def _of_change(self, name: str) -> Sentence | None:
-        """The objection to replacing or renaming a node that is alive, or None. What was there would count as gone, as after a removal."""
+        """Return the reason not to replace or rename a node that is alive, or None.
+
+        Whatever ran on the node would count as stopped, as after a removal.
+        """
         return self._said(
             "answers.alive-unless-forced" if self._has_stopped(name) else "answers.alive-unless-fenced", name
         )
@@ -96,5 +116,6 @@ class Doubts:
         return settled_by(self._cluster.state.presence(name)) is not None
 
     def _said(self, code: str, name: str) -> Sentence | None:
+        """Return the message `code`, filled in with the node's sign of life, or None if it shows none."""
         sign = self._signs.of(name)
         return None if sign is None else say(code, node=name, sign=sign.said, remedy=sign.remedy)

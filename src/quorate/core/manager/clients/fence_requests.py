@@ -1,7 +1,8 @@
-"""Fencings that clients of this node ask for or confirm, each until its result is in the log.
+"""Tracks the fencing requests and manual confirmations of this node's clients until their result is in the replicated
+log.
 
-Decided here: what is done already, when there is nobody to do it to, and when nobody pursues it any more. The fencing itself is
-decided by `core/fencing`.
+This module decides whether a request is already fulfilled, whether its target is unknown, and whether the fencer has
+dropped it. `core/fencing` decides the fencing itself.
 """
 
 from __future__ import annotations
@@ -23,16 +24,19 @@ from ..cluster import KnownCluster
 from .answers import RC_ERROR, RC_NO_SUCH, RC_TIMEOUT, reply
 from .open_requests import TIMER, OpenRequest, OpenRequests
 
-CONFIRMED_MS = 20_000  # for so long a confirmation waits for the log
+CONFIRMED_MS = 20_000  # how long a manual confirmation waits for the log
 
 
 class FenceRequests:
+    """Passes clients' fencing requests to the fencer, and replies when they succeed, fail or time out."""
+
     def __init__(self, cluster: KnownCluster, fencer: Fencer, waiting: OpenRequests) -> None:
         self._cluster = cluster
         self._fencer = fencer
         self._open = waiting
 
     def asked(self, event: ev.Asked, request: protocol.FenceAsked | protocol.FenceConfirmed, now: int) -> list[Output]:
+        """Handle a request to fence a node or to confirm that it is off. Reply at once if the outcome is already known."""
         if stranger := self._stranger(request):
             return [reply(event, rc=RC_NO_SUCH, message=stranger)]
         state, wall = self._cluster.state, self._cluster.wall
@@ -40,7 +44,7 @@ class FenceRequests:
         key = request.request or self._open.new_id()
         known = state.fences.get(key)
         if known is not None and known.result is not None and isinstance(request, protocol.FenceAsked):
-            if not known.result.void:  # asked again after a lost answer
+            if not known.result.void:  # the client retries after a lost reply
                 return [reply(event, rc=0 if known.result.confirmed else RC_ERROR, message=known.result.reason)]
             request = msgspec.structs.replace(request, request=self._open.new_id())
         if isinstance(request, protocol.FenceAsked) and just_done(request, wall, state) is not None:
@@ -52,9 +56,10 @@ class FenceRequests:
         return [*out, fx.SetTimer(name=TIMER, at=now + SECOND)]
 
     def _stranger(self, request: protocol.FenceAsked | protocol.FenceConfirmed) -> Said:
-        """Why nothing can be done about a target that nobody knows; "" for one that is known, or that a device can fence."""
+        """Return the reason to refuse an unknown target, or "" if the target is known or a device can fence it."""
         state, target = self._cluster.state, request.target
-        if target in state.nodes or not self._cluster.situation.synced:  # until then the nodes are not all known
+        # not all nodes are known before the sync
+        if target in state.nodes or not self._cluster.situation.synced:
             return ""
         if isinstance(request, protocol.FenceConfirmed):
             return say("refusals.no-node", node=target)
@@ -63,7 +68,7 @@ class FenceRequests:
         return say("refusals.no-node-no-device", node=target)
 
     def result(self, result: entries.FenceResult, applied: ev.Applied) -> list[Output]:
-        """Answer those whom it concerns."""
+        """Reply to the clients whose requests this fencing result concludes."""
         out: list[Output] = []
         for key, waiting in self._open:
             request = waiting.request
@@ -77,8 +82,8 @@ class FenceRequests:
             if isinstance(request, protocol.FenceAsked) and not serves(
                 result.target, result.action, need_of(request.target, request.action, True)
             ):
-                continue  # of the reboot that its `off` follows
-            if applied.rc:  # an operator's word that was refused; a fencing that was asked for goes on
+                continue  # for example, the result of a reboot that precedes the requested `off`
+            if applied.rc:  # a manual confirmation was refused; a requested fencing continues
                 if isinstance(request, protocol.FenceConfirmed):
                     out.append(self._open.close(key, rc=applied.rc, message=applied.message))
                 continue
@@ -87,7 +92,7 @@ class FenceRequests:
         return out
 
     def settle(self, key: str, waiting: OpenRequest) -> list[Output]:
-        """One that was asked for and that nobody pursues any more, as a rule because its target has booted since."""
+        """Reply to a fencing request that the fencer no longer pursues, usually because the target has rebooted since."""
         request, state = waiting.request, self._cluster.state
         if not isinstance(request, protocol.FenceAsked) or not self._cluster.situation.synced:
             return []
@@ -100,6 +105,9 @@ class FenceRequests:
         return [self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))]
 
     def expire(self, key: str, waiting: OpenRequest) -> Output:
+        """Reply to a request that has timed out. Withdraw the fencing if it has not begun and no other client waits for
+        it.
+        """
         request = waiting.request
         if isinstance(request, protocol.FenceAsked) and request.action != "on":
             if self._cluster.state.boot_ids.get(request.target, "") != waiting.boot_id:
@@ -113,8 +121,10 @@ class FenceRequests:
         return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-goes-on"))
 
     def client_gone(self, client: int) -> None:
-        """Withdraw the fencings that only this client wants, because it waits no longer: somebody has interrupted the command, perhaps.
-        What has begun goes on."""
+        """Withdraw the fencings that only this client waited for. The user may have interrupted the command.
+
+        A fencing that has already begun continues.
+        """
         for key, waiting in self._open:
             request = waiting.request
             if (
@@ -125,7 +135,7 @@ class FenceRequests:
                 self._fencer.withdraw(request.target, request.action)
 
     def _is_wanted_by_others(self, key: str, request: protocol.FenceAsked) -> bool:
-        """Whether somebody else here still waits for the same."""
+        """Return whether another open request on this node waits for the same fencing."""
         need = need_of(request.target, request.action, True)
         others = (waiting.request for other, waiting in self._open if other != key)
         return any(

@@ -1,4 +1,9 @@
-"""Requests whose answer is not due yet."""
+"""Keeps the client requests that have no reply yet, and takes their entries through the replicated log.
+
+`OpenRequests` is the table of these requests. `LoggedRequests` submits their entries and decides when to reply. A view
+is one agreed membership of the cluster; entries that are not committed when the view changes may have to be submitted
+again.
+"""
 
 from __future__ import annotations
 
@@ -28,33 +33,35 @@ TIMER = "request-deadline"
 
 
 class OpenRequest(msgspec.Struct):
-    """A client's request that is not answered yet. `entry` is the log entry that was made of it; None for a fencing, which has several.
-    `index` is where the entry stands in this view, once applied."""
+    """A client request that has no reply yet."""
 
     client: int
-    serial: int
+    serial: int  # the client's number for the request, repeated in the reply
     request: protocol.Request
-    entry: entries.Entry | None
-    deadline: int
-    index: int = 0
-    view: ViewId | None = None
+    entry: entries.Entry | None  # the log entry for the request; None for a fencing, which has several
+    deadline: int  # in ns
+    index: int = 0  # the entry's index in the log of `view`, once it is applied
+    view: ViewId | None = None  # the view in which the entry was applied
     applied: bool = False
     committed: bool = False
-    logged: bool = False
-    not_before: int = 0
-    rc: int = 0
+    logged: bool = False  # the entry has been submitted to the log
+    not_before: int = 0  # the earliest time to submit the entry again, in ns
+    rc: int = 0  # `rc` and `message` are the outcome of applying the entry
     message: Said = ""
-    boot_id: str = ""  # of a fencing's target when it was asked for
-    is_roots: bool = False
+    boot_id: str = ""  # the boot id of a fencing's target at the time of the request
+    is_roots: bool = False  # the request comes from root; see `_is_from_root`
 
 
 def _is_roots(event: ev.Asked) -> bool:
-    """Root of a remote node can name anybody."""
+    """Return whether an unrestricted user, such as root, sent the request from this node.
+
+    Requests from remote nodes do not count, because root on a remote node can claim to be any user.
+    """
     return event.user in acl.UNRESTRICTED and not event.remote
 
 
 class OpenRequests:
-    """The requests of clients that are not answered yet, by request id, in the order in which they came."""
+    """The client requests that have no reply yet, by request id, in order of arrival."""
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
@@ -68,11 +75,14 @@ class OpenRequests:
         return key in self._open
 
     def __iter__(self) -> Iterator[tuple[str, OpenRequest]]:
-        """What is answered meanwhile is no trouble."""
+        """Iterate over a copy, so that requests can be closed during the iteration."""
         return iter(list(self._open.items()))
 
     def is_full(self, event: ev.Asked) -> bool:
-        """Whether there is no room for another request of the one who asks. Root has as much room as all others together."""
+        """Return whether the sender's quota of open requests is used up.
+
+        Root has one quota of `OPEN_MAX`, and all other users share another.
+        """
         is_roots = _is_roots(event)
         return (
             len(self._open) >= OPEN_MAX
@@ -80,7 +90,7 @@ class OpenRequests:
         )
 
     def number(self) -> int:
-        """Another one each time, in this manager's run."""
+        """Return a number that is unique within this run of the manager."""
         self._number += 1
         return self._number
 
@@ -112,7 +122,12 @@ class OpenRequests:
         self._open = {key: waiting for key, waiting in self._open.items() if waiting.client != client}
 
     def take_over(self, key: str, event: ev.Asked) -> list[fx.Answer]:
-        """The same request once more while it is open: the answer goes to whoever asked last, and it is done once."""
+        """Redirect an open request to the client that has just repeated it, and return the reply to the previous
+        client.
+
+        The request is executed only once, and its result goes to the client that asked last. Return nothing if `key` is
+        not open.
+        """
         waiting = self._open.get(key)
         if waiting is None:
             return []
@@ -122,39 +137,44 @@ class OpenRequests:
         return [told]
 
     def close(self, key: str, rc: int = 0, message: Said = "") -> fx.Answer:
-        """Close a request whose answer is due, and return that answer."""
+        """Remove an open request and return its reply."""
         waiting = self._open.pop(key)
         return self.answer(waiting.client, waiting.serial, rc, message)
 
     def answer(self, client: int, serial: int, rc: int = 0, message: Said = "") -> fx.Answer:
-        """An answer to a client, with the version of the configuration that it stands for."""
+        """Return a reply to a client that includes the current version of the CIB."""
         version = self._cluster.state.cib.version
         data = {"version": [version.admin_epoch, version.epoch, version.num_updates]}
         return answer(client, serial, rc, message, data)
 
 
-# Requests that go through the log, each until its answer is due.
-# Decided here: when a request is logged, when it is answered, and what a client is told while the cluster cannot decide. A configuration
-# change is answered when it is committed and every synced member has applied it, everything else when it is applied here. What became of
-# a request is told only when it can no longer be undone: an applied change that no majority has is not done yet. One that cannot go on
-# (no view, no quorum) waits at most `WAIT_NS` and is then refused in words.
+# Requests that go through the log.
+# A configuration change is answered when it is committed and every synced member has applied it. Any other request is
+# answered when it is applied on this node. An outcome is reported only when it can no longer be undone: a change that
+# is applied but has not reached a majority is not done yet. A request that cannot proceed (no view, no quorum) waits at
+# most `WAIT_NS`, and is then refused with an explanation.
 
 
-REFUSED_RETRY_NS = 50 * MILLISECOND  # before the engine is given again what it had no room for, or had left
+# The delay before an entry is submitted again after the engine had no room for it or had left the group.
+REFUSED_RETRY_NS = 50 * MILLISECOND
 
 
 class Logged:
+    """Submits the log entries of client requests, resubmits lost ones, and replies when the outcome is final."""
+
     def __init__(self, cluster: KnownCluster, waiting: OpenRequests) -> None:
         self._cluster = cluster
         self._open = waiting
 
     def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[Output]:
-        """Log it as soon as that can be; the client is answered later."""
+        """Submit the entry to the log as soon as possible. The client gets its reply later, unless the outcome is
+        already known.
+        """
         request_id = request_id or self._open.new_id()
         if self._open.is_full(event):
             return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
         fate = self.fate(request_id, entry)
-        if fate is not None:  # asked again after a lost answer
+        if fate is not None:  # the client retries after a lost reply
             return [reply(event, rc=fate[0], message=fate[1])]
         if request_id in self._open:
             return [*self._open.take_over(request_id, event)]
@@ -165,7 +185,10 @@ class Logged:
         return out
 
     def fate(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
-        """What became of a request, once no change of view can undo it. `entry` None: whatever it was."""
+        """Return the exit code and message of a request once no view change can undo them, or else None.
+
+        If `entry` is None, the kind of request is unknown, and it is treated like a configuration change.
+        """
         replica = self._cluster.replica
         fate = self._cluster.state.fates.get(key)
         if fate is None or replica is None:
@@ -176,7 +199,10 @@ class Logged:
         return fate if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
 
     def _may_log(self, entry: entries.Entry) -> bool:
-        """A configuration change waits here until the epoch can commit it (a view change takes a moment)."""
+        """Return whether the entry may be submitted now.
+
+        A configuration change waits until this partition can commit it, which takes a moment after a view change.
+        """
         if not isinstance(entry, entries.Change) or entry.is_of_status:
             return True
         state, wall = self._cluster.state, self._cluster.wall
@@ -185,7 +211,7 @@ class Logged:
         )
 
     def _log(self, key: str, waiting: OpenRequest, entry: entries.Entry) -> Output:
-        """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
+        """Submit an entry in the form that fits the current state, or close the request if the change is refused."""
         if isinstance(entry, entries.Change):
             settled = changes.settled(self._cluster.state.cib, entry)
             if isinstance(settled, changes.ChangeRefusal):
@@ -195,12 +221,13 @@ class Logged:
         return fx.Log(entry=entry)
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
-        """The request of which this entry was made."""
+        """Return the open request that this entry was created for, or None."""
         if request_id := getattr(entry, "request", ""):
             return self._open.get(request_id)
         return self._open.find(lambda waiting: waiting.entry is entry or waiting.entry == entry)
 
     def inner(self, waiting: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+        """Record that the request's entry was applied, committed or lost."""
         match event:
             case ev.Applied():
                 if event.mine:
@@ -222,8 +249,8 @@ class Logged:
     def settle(
         self, key: str, waiting: OpenRequest, entry: entries.Entry, replica: Replication, now: int
     ) -> list[Output]:
-        """Answer it, or log it again."""
-        if waiting.applied and waiting.view != self._view():  # its numbers were those of a view that is over
+        """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
+        if waiting.applied and waiting.view != self._view():  # its index belongs to a view that has ended
             waiting.logged = waiting.applied = waiting.committed = False
         if not waiting.logged and replica.is_synced:
             fate = self.fate(key, entry)
@@ -235,6 +262,7 @@ class Logged:
         return [self._open.close(key, rc=waiting.rc, message=waiting.message)] if self._is_due(waiting, replica) else []
 
     def _is_due(self, waiting: OpenRequest, replica: Replication) -> bool:
+        """Return whether the request can be answered now."""
         if not waiting.applied:
             return False
         if waiting.rc != 0 or not isinstance(waiting.entry, entries.Change):
@@ -242,12 +270,15 @@ class Logged:
         return waiting.committed and replica.is_everywhere(waiting.index) and not self._awaits_release(waiting)
 
     def _awaits_release(self, waiting: OpenRequest) -> bool:
-        """Return whether this change is to release nodes from their promise to self-fence, and some are still bound."""
+        """Return whether this change should release nodes from their promise to self-fence, and some are still bound by
+        it.
+        """
         return (
             bool(self._cluster.still_bound) and waiting.committed and waiting.index == self._cluster.still_bound_since
         )
 
     def expire(self, key: str, waiting: OpenRequest) -> Output:
+        """Close a request that has timed out, with the reason why it did not complete."""
         if self._awaits_release(waiting):
             return self._open.close(
                 key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound)

@@ -1,4 +1,8 @@
-"""What clients are told about the nodes' self-fencing promises: in the status, and when they set a failover time that cannot be kept."""
+"""Reports the nodes' self-fencing promises to clients, and refuses a failover time that the nodes cannot keep.
+
+A promise is a node's commitment to run no services once it has been cut off from the majority for `off_ms`
+(docs/decisions/0500-self-fencing-promises.md).
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,10 @@ def node_promises(cluster: KnownCluster) -> tuple[protocol.NodePromise, ...]:
 
 
 def fencing_off_banner(cluster: KnownCluster) -> Sentence:
-    """Return what `stonith-enabled=false` means in this cluster. The conditions are those of `WatchdogWaits.unproven`."""
+    """Return the banner that explains what `stonith-enabled=false` means in this cluster.
+
+    The conditions are the same as in `WatchdogWaits.unproven_nodes`.
+    """
     configuration, options = cluster.configuration, cluster.options
     is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(configuration, options.policy)
     waits_for_promises = configuration.self_fences and not cluster.electorate.shares_quorum and not is_accepted
@@ -47,7 +54,7 @@ def fencing_off_banner(cluster: KnownCluster) -> Sentence:
 
 
 def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
-    """Yield a warning for each promise that is not what the options and settings ask for."""
+    """Yield a warning for each promise that differs from what the options and settings ask for."""
     promises = [
         entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms
     ]
@@ -74,7 +81,7 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
 
 
 def failover_time_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
-    """Return why the change must not set this failover time, or "" if it sets no new one that is too short."""
+    """Return the reason to refuse a change that sets a new failover time that is too short, or else ""."""
     if xml is None or OPTION.encode() not in xml:
         return ""
     try:

@@ -1,7 +1,9 @@
-"""Questions that this node's replica answers at once: the configuration, attributes, the status.
+"""Answers read-only client requests from this node's copy of the state: the CIB, attributes, the fencing history and
+the status.
 
-Decided here: what a client may see, and that who asks for the status between two views is answered in the next one, or after `LOOK_NS`:
-a monitoring system must not take a change of view for the loss of quorum.
+The answers contain only what the client may see. A status request that arrives between two views (agreed memberships)
+is answered in the next view, or after `STATUS_WAIT_NS`, so that a monitoring system does not mistake a membership
+change for a loss of quorum.
 """
 
 from __future__ import annotations
@@ -31,16 +33,18 @@ LOOK_NS = SECOND
 
 
 class Queries:
-    """Answers the questions of clients from this node's replica. `was_synced`: this manager has been in the cluster."""
+    """Answers clients' queries from this node's copy of the replicated state."""
 
     def __init__(self, cluster: KnownCluster, attributes: Attributes, page: StatusPage) -> None:
         self._cluster = cluster
         self._attributes = attributes
         self._page = page
-        self.was_synced = False
-        self._looks: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []  # who, question, until when it may wait
+        self.was_synced = False  # this manager has been a synced member at least once
+        # The deferred status requests, as (event, request, deadline in ns).
+        self._looks: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []
 
     def cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
+        """Answer a CIB query."""
         if request.xpath is not None and not paths.is_quick(request.xpath):
             refused = changes.not_quick(request.xpath)
             return reply(event, rc=refused.rc, message=refused.message)
@@ -56,6 +60,7 @@ class Queries:
         return reply(event, data=data)
 
     def attributes(self, event: ev.Asked, request: protocol.AttributeQuery) -> Output:
+        """Answer a query for a node attribute, on one node or on all nodes."""
         cluster = self._cluster
         node = cluster.node if request.node is None else request.node
         names = [node] if node else status.node_names(cluster.state.cib)
@@ -77,7 +82,7 @@ class Queries:
         return fx.Answer(client=event.client, answer=answer)
 
     def attribute(self, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
-        """The value of a node's attribute, including what this node was told and has not logged yet."""
+        """Return the value of a node attribute, including an update that this node has accepted but not logged yet."""
         update = self._attributes.expected(node, name, set_type)
         current = known_attribute(self._cluster.state.cib, node, name, set_type)
         if update is None:
@@ -90,10 +95,11 @@ class Queries:
 
     @property
     def defers_status(self) -> bool:
-        """Whether the node is between two views, so that a status request waits."""
+        """Whether the node is between two views, so that status requests must wait."""
         return self.was_synced and not self._cluster.situation.synced
 
     def status(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> Output:
+        """Answer a status request, or defer it while the node is between two views."""
         if self.defers_status and len(self._looks) < OPEN_MAX:
             self._looks.append((event, request, now + LOOK_NS))
             return fx.SetTimer(name=TIMER, at=now + LOOK_NS)
@@ -108,7 +114,9 @@ class Queries:
         return bool(self._looks)
 
     def settle(self, now: int) -> list[Output]:
-        """Answers to who asked for the status between two views: all when the next one stands, else those that waited long enough."""
+        """Answer the deferred status requests: all of them once the node is synced again, otherwise those that have
+        timed out.
+        """
         synced = self._cluster.situation.synced
         self.was_synced |= synced
         if not self._looks:

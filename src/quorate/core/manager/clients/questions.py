@@ -1,8 +1,13 @@
-"""What only a person can decide, and what can be said to it: for a status.
+"""Lists the decisions that wait for an operator, with the possible answers, for the cluster status.
 
-Decided here: when something is a question. The takeover of a lost node is one while it waits for a word. Whether a node is certainly off
-is asked only where the cluster has waited for that long enough to tell people of it: as a rule a device settles it before. An answer that
-would be refused, because the node is alive, or that would change nothing, because this side has too few votes, is not offered.
+There are two kinds of question:
+
+- "May the services of this lost node fail over?" It is open while the failover is postponed.
+- "Is this node certainly off?" It is asked only after the cluster has waited long enough to log a warning, because a
+  fence device usually answers it before then.
+
+An answer is not offered if it would be refused because the node is alive, or if it would change nothing because this
+partition has too few votes.
 """
 
 from __future__ import annotations
@@ -22,20 +27,22 @@ from ..cluster import KnownCluster
 from ..signs import Signs
 from ..waiting_for import CONFIRM, WaitingFor, lacks_votes
 
-# Moments of the monotonic clock as wall seconds.
 
-
-KEPT_MAX = 256
+KEPT_MAX = 256  # the number of conversions that `WallTimes` caches
 
 
 class WallTimes:
-    """Each is counted once: the clocks do not change their seconds at the same instant, and who compares two looks at the cluster would
-    take the difference for news."""
+    """Converts times of the monotonic clock (ns) to wall-clock seconds.
+
+    Each time is converted once and then cached. The two clocks do not start a new second at the same instant, so
+    another conversion could differ, and a client that compares two status replies would mistake that for a change.
+    """
 
     def __init__(self) -> None:
         self._known: dict[int, int] = {}
 
     def wall_of(self, at: int, now: int, wall: int) -> int:
+        """Return the wall-clock time of `at`. `now` and `wall` are the current readings of the two clocks."""
         if at not in self._known:
             if len(self._known) >= KEPT_MAX:
                 del self._known[next(iter(self._known))]
@@ -51,6 +58,7 @@ def open_questions(
     wall_times: WallTimes,
     now: int,
 ) -> Iterator[OpenQuestion]:
+    """Yield the questions that an operator can answer now."""
     if lacks_votes(cluster.situation):
         return
     postponed = arbitration.postponed(now) if cluster.situation.synced else ()
@@ -58,7 +66,7 @@ def open_questions(
         if lost.name in postponed:
             until = arbitration.postponed_until(lost)
             question = _of_takeover(lost, 0 if until >= NEVER else wall_times.wall_of(until, now, cluster.wall))
-            if signs.of(lost.name) is not None:  # a yes would be refused
+            if signs.of(lost.name) is not None:  # a "now" would be refused, because the node is alive
                 question = msgspec.structs.replace(
                     question, words=tuple(word for word in question.words if word != "now")
                 )
@@ -79,7 +87,11 @@ def open_questions(
 
 
 def _of_takeover(lost: LostNode, until: int) -> OpenQuestion:
-    """A no can still become a yes."""
+    """Return the question whether a lost node's services may fail over. After a "no", the operator can still answer
+    "now".
+
+    `until` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
+    """
     is_refused = lost.word == "no"
     said = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost.name)
     return OpenQuestion(

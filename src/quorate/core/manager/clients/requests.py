@@ -1,7 +1,13 @@
-"""Clients' requests: who answers which, and when what waits is looked at again.
+"""Validates and dispatches client requests, and rechecks the pending ones after each event.
 
-Decided here: nothing but that. `queries` answers from this replica; `writes` makes entries, which `open_requests` puts into the log and
-sees through; `fence_requests` has the fencings that are asked for, `waits` who waits for a cluster with nothing left to do.
+The work is done by the other modules of this package:
+
+- `queries` answers read-only requests from this node's copy of the state.
+- `writes` turns changes into entries, which `open_requests` takes through the replicated log.
+- `fence_requests` tracks requested fencings.
+- `waits` tracks the clients that wait for the cluster to become idle.
+
+This module also notifies subscribed clients when the state of the cluster changes.
 """
 
 from __future__ import annotations
@@ -52,14 +58,19 @@ from .status_page import StatusPage
 from .waits import Wait, Waits
 from .writes import Writes
 
-# Changes that no version of the configuration counts: rights, links, arbiters, fencing, words of people, and what is waited for.
-# Looked at after every event while somebody has subscribed, so only what is at hand is compared.
 
-
+# log entries that change the status without necessarily changing the CIB version
 _TOLD = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
 
 
 class UnversionedState:
+    """Detects changes that the CIB version does not reflect, for subscribed clients.
+
+    These are changes of the partition's permissions, links, arbiters, fencing, operators' decisions, and what the
+    cluster waits for. The check runs after every event while there is a subscriber, so it compares only values that are
+    cheap to get.
+    """
+
     def __init__(
         self, cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, link_facts: LinkFacts
     ) -> None:
@@ -67,7 +78,7 @@ class UnversionedState:
         self._arbitration = arbitration
         self._waiting_for = waiting_for
         self._link_facts = link_facts
-        self._entries = 0
+        self._entries = 0  # the number of relevant log entries that were applied
         self._count = 0
         self._seen: tuple[object, ...] = ()
 
@@ -79,7 +90,7 @@ class UnversionedState:
             self._entries += 1
 
     def count(self) -> int:
-        """Another number than before when something has changed."""
+        """Return a counter that has increased if anything has changed since the last call."""
         situation, arbitration = self._cluster.situation, self._arbitration
         seen = (
             self._entries,
@@ -95,12 +106,12 @@ class UnversionedState:
         return self._count
 
 
-ID_CHARACTERS_MAX = 500  # of a request: all members remember those of the last ones
+ID_CHARACTERS_MAX = 500  # the longest request id; all members remember the ids of recent requests
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
 class Requests(ManagerPart):
-    """Takes the requests of clients, and answers them when they are done."""
+    """The part of the manager that accepts client requests and replies when they are done."""
 
     EVENTS = (ev.Asked, ev.ClientGone, ev.MetadataLoaded, ev.Applied, ev.Committed, ev.EntryLost, ev.AnswersDue)
     TIMERS = ("request-",)
@@ -137,7 +148,8 @@ class Requests(ManagerPart):
         self._waits = Waits(cluster, controller)
         self._doubts = Doubts(cluster, signs, settings)
         self._unversioned = UnversionedState(cluster, arbitration, waiting_for, link_facts)
-        self._subscribers: dict[int, tuple[Any, ...]] = {}
+        self._subscribers: dict[int, tuple[Any, ...]] = {}  # by client: the state that it was last notified of
+        # by agent: the (client, serial) pairs that wait for it
         self._metadata: dict[str, list[tuple[int, int]]] = {}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -158,11 +170,15 @@ class Requests(ManagerPart):
 
     @property
     def queries(self) -> Queries:
-        """The part that answers read-only requests. A replay uses it directly, because it cannot wait for a deferred answer."""
+        """The object that answers read-only requests. A replay uses it directly, because it cannot wait for a deferred
+        answer.
+        """
         return self._queries
 
     def _as_meant(self, request: protocol.Request) -> protocol.Request:
-        """The request with its node as the cluster spells it (NODE1 is node1), and with times that a timer can have."""
+        """Return the request with node names spelled as the cluster knows them (NODE1 becomes node1), and times clamped
+        to a timer's range.
+        """
         known = self._cluster.state.nodes
         names = {field: getattr(request, field, None) for field in ("node", "target")}
         meant: dict[str, str | int] = {
@@ -174,7 +190,9 @@ class Requests(ManagerPart):
         return msgspec.structs.replace(request, **changed) if changed else request
 
     def _confined(self, remote: str, request: protocol.Request) -> protocol.Request:
-        """Return the request of an untrusted remote node without what would affect other nodes, and any other request as it is."""
+        """Strip from an untrusted remote node's request whatever would affect other nodes. Return any other request
+        unchanged.
+        """
         if not remote:
             return request
         replica = self._cluster.replica
@@ -184,6 +202,7 @@ class Requests(ManagerPart):
         )
 
     def _asked(self, event: ev.Asked, now: int) -> list[Output]:
+        """Validate and authorize a request, then execute it, unless it is held because its target shows signs of life."""
         request = event.request
         if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
             event = msgspec.structs.replace(event, remote="")
@@ -209,6 +228,7 @@ class Requests(ManagerPart):
         return self._carried_out(event, now)
 
     def _carried_out(self, event: ev.Asked, now: int) -> list[Output]:
+        """Pass an authorized request to its handler."""
         request = event.request
         match request:
             case protocol.CibQuery():
@@ -242,7 +262,8 @@ class Requests(ManagerPart):
                 return [reply(event, data=describe(self._cluster, self._arbitration, now))]
             case protocol.TakeoverAsked():
                 return self._writes.takeover_word(event, request, now)
-            case protocol.TroublesQuery():  # the manager's process knows them, and adds them
+            # the manager's process has the list of problems, and adds it to the reply
+            case protocol.TroublesQuery():
                 return [fx.Answer(client=event.client, answer=protocol.TroublesReply(serial=request.serial))]
             case protocol.AnswerGiven() | protocol.AnswerQuery() | protocol.Agents():
                 return [reply(event, rc=RC_USAGE, message=say("refusals.not-of-core"))]
@@ -268,12 +289,13 @@ class Requests(ManagerPart):
                 return [reply(event)]
 
     def _is_in_the_cluster(self) -> bool:
-        """Or between two of its views, which takes a moment."""
+        """Return whether this node has joined the cluster. That remains true during the short time between two views."""
         replica = self._cluster.replica
         return self._queries.was_synced and replica is not None and replica.view is not None
 
     def _update(self, event: ev.Asked, request: protocol.UpdateChange, now: int) -> list[Output]:
-        if (fate := self._logged.fate(request.request)) is not None:  # asked again after a lost answer
+        """Handle a request that controls a rolling update (`quorate update`)."""
+        if (fate := self._logged.fate(request.request)) is not None:  # the client retries after a lost reply
             return [reply(event, rc=fate[0], message=fate[1])]
         entry = self._updating.wished(request, event.user)
         if not isinstance(entry, entries.Change):
@@ -311,6 +333,7 @@ class Requests(ManagerPart):
         ]
 
     def _of_the_log(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+        """Pass an applied, committed or lost log entry to the request that waits for it."""
         entry = event.entry
         self._unversioned.inner(event)
         if isinstance(entry, entries.FenceResult):
@@ -325,7 +348,7 @@ class Requests(ManagerPart):
     def _inner_attribute(
         self, entry: entries.AttributeUpdate, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
     ) -> list[Output]:
-        """Handle the fate of an attribute update that nobody waits for."""
+        """Handle an applied or lost attribute update that no client waits for."""
         if isinstance(event, ev.EntryLost):
             return list(self._attributes.lost(entry, now, pauses=event.cause in NO_ROOM))
         if isinstance(event, ev.Applied) and event.mine:
@@ -333,13 +356,14 @@ class Requests(ManagerPart):
         return []
 
     def _told(self, words: list[Wait | Output]) -> list[Output]:
-        """What the waits have to say: those that are over are answered."""
+        """Replace each finished `Wait` by the reply to its client, and pass the other outputs through."""
         return [
             self._open.answer(word.client, word.serial, word.rc, word.message) if isinstance(word, Wait) else word
             for word in words
         ]
 
     def _answer_due(self, now: int) -> list[Output]:
+        """Advance all pending requests, reply to those that are finished, and notify the subscribers."""
         out = self._queries.settle(now)
         replica = self._cluster.replica
         if replica is None:
@@ -359,6 +383,7 @@ class Requests(ManagerPart):
         return out + self._changed()
 
     def _refused(self, event: ev.Asked, objection: Sentence) -> Output:
+        """Return the reply to a request that is refused because its target is alive."""
         if not isinstance(event.request, SettingsChange):
             return reply(event, rc=RC_UNSAFE, message=objection)
         message = in_words(objection)
@@ -368,7 +393,7 @@ class Requests(ManagerPart):
         return fx.Answer(client=event.client, answer=told)
 
     def _changed(self) -> list[Output]:
-        """The notices for subscribers, if something has changed since each was told last."""
+        """Notify each subscriber for which the state has changed since its last notification."""
         if not self._subscribers:
             return []
         version, view = self._cluster.state.cib.version, self._cluster.situation.view
@@ -387,6 +412,7 @@ class Requests(ManagerPart):
         return out
 
     def _timer(self, now: int) -> list[Output]:
+        """Expire the requests whose deadline has passed, and set the timer again while any are pending."""
         out: list[Output] = []
         for key, waiting in self._open:
             if waiting.deadline <= now:

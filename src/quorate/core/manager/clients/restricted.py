@@ -1,8 +1,11 @@
-"""What users may ask whom access lists restrict, and how much of the configuration and the cluster's status they see.
+"""Applies the ACLs to client requests: what a restricted user may request, and how much of the CIB and the status they
+see.
 
-Changes are judged by the log, where the user's groups go with them. Root may ask for another user, and then counts as that one. The status
-is the same for all, without what only those see who may read it: the document, and what else names a node. Who may read nothing gets no
-status. A remote node that is not trusted sees what `core/remotes/rights` leaves, whoever asks there.
+- Changes are checked when their log entry is applied. The entry carries the user's groups.
+- Root may send a request on behalf of another user, and is then treated as that user.
+- All users get the same status, except for the parts that need read permission: the CIB document, and the other fields
+  that name a node. A user who may read nothing gets no status.
+- An untrusted remote node sees only what `core/remotes/rights` allows, whichever user asks there.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from .status_page import StatusPage
 
 
 def is_restricted(cluster: KnownCluster, event: ev.Asked) -> bool:
+    """Return whether the ACLs restrict the sender of the request."""
     if event.uid == 0 and not event.request.user:
         return False
     return acl.is_restricted(cluster.state.cib, event.user, cluster.wall)
@@ -45,7 +49,11 @@ def is_allowed(cluster: KnownCluster, event: ev.Asked) -> bool:
 
 
 def may_ask_before_joining(event: ev.Asked) -> bool:
-    """The lists that this node has kept may be old. What changes something, and is not judged again when it is logged, has to wait."""
+    """Return whether the request may be handled before this node has joined the cluster.
+
+    The ACLs that this node has stored may be outdated. So a request that changes something, and is not checked again
+    when it is logged, has to wait.
+    """
     if (event.uid == 0 and not event.request.user) or event.user in acl.UNRESTRICTED:
         return True
     return isinstance(event.request, OPEN_TO_RESTRICTED) and not isinstance(event.request, protocol.ClearHistory)
@@ -53,8 +61,11 @@ def may_ask_before_joining(event: ev.Asked) -> bool:
 
 @contextmanager
 def readable(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]:
-    """The CIB as the one who asks may see it, without the cluster's own sets; None: nothing of it. The manager's own is reduced to that
-    as long as it lasts: nothing else is asked of the manager meanwhile."""
+    """Provide the CIB as the sender may see it, without the cluster's internal property sets, or None if the sender may
+    read nothing.
+
+    The manager's own CIB is reduced in place while the context is open. The manager handles no other request meanwhile.
+    """
     user = event.user if is_restricted(cluster, event) else None
     here = rights.shown(cluster.state.cib) if event.remote else nullcontext(cluster.state.cib)
     with here as cib, acl.shown(cib, user, event.groups, cluster.wall) as seen:
@@ -66,7 +77,10 @@ def readable(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]:
 
 
 def attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
-    """The values of a transient attribute, by node, that the one who asks may read in the CIB, or could if all stood there yet."""
+    """Return those values of a transient attribute, by node, that the sender may read.
+
+    A value that is not in the CIB yet is checked as if it were.
+    """
     if not is_restricted(cluster, event):
         return values
     cib = cluster.state.cib
@@ -83,6 +97,7 @@ def attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[s
 
 
 def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
+    """Return the `nvpair` elements of a node's transient attribute."""
     state = status.find_node_state(cib, node)
     found = () if state is None else state.iterfind("transient_attributes/instance_attributes/nvpair")
     return [pair for pair in found if pair.get("name") == name]
@@ -91,7 +106,7 @@ def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
 def answer(
     cluster: KnownCluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int
 ) -> protocol.Answer:
-    """The status as the one who asks may see it."""
+    """Return the status reply, reduced to what the sender may see."""
     if not event.remote and not is_restricted(cluster, event):
         return page.reply(request, now)
     whole = page.reply(msgspec.structs.replace(request, cib=False), now)

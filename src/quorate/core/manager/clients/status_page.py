@@ -1,4 +1,9 @@
-"""What this node knows of the cluster, as one answer: for `crm_mon`, `quorate status` and whoever else asks."""
+"""Builds the status reply, which holds what this node knows about the cluster, for `crm_mon`, `quorate status` and
+other clients.
+
+A banner is a warning that is shown at the top of the status. An arbiter is something other than a node that can grant a
+vote, object to a node, or postpone a failover.
+"""
 
 from __future__ import annotations
 
@@ -44,15 +49,16 @@ from ..waiting_for import Awaited, WaitingFor
 from .promise_status import fencing_off_banner, node_promises, promise_banners
 from .questions import WallTimes, open_questions
 
-# Whether the cluster can lose one more node and keep its quorum.
 
-
-_GO_ON = ("ignore", "freeze")  # policies that stop nothing for want of quorum
+_GO_ON = ("ignore", "freeze")  # values of `no-quorum-policy` that stop nothing when quorum is lost
 
 
 def thin_quorum(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Sentence | None:
-    """A warning that the loss of one more node would cost the quorum. None where it would not, and while all nodes are here: how many may
-    fail then is a matter of the configuration."""
+    """Return a warning if the loss of one more node would cost the quorum, or else None.
+
+    There is no warning while all nodes are present, because the number of tolerated failures then depends only on the
+    configuration.
+    """
     rights, presences, electorate = cluster.situation.rights, cluster.state.presences, cluster.electorate
     away = tuple(
         name
@@ -63,7 +69,8 @@ def thin_quorum(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Se
         return None
     standing = arbitration.standing(now)
     if all(line.last is None or line.last.verdict is not Verdict.SILENT for line in arbitration.lines if line.votes):
-        standing = msgspec.structs.replace(standing, granted=electorate.arbiter_votes)  # they are asked at once
+        # Assume that the arbiters grant their votes: they are asked as soon as a node is lost.
+        standing = msgspec.structs.replace(standing, granted=electorate.arbiter_votes)
     here = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
     if len(here) < 2 or all(_goes_on(electorate, presences, name, standing) for name in here):
         return None
@@ -71,6 +78,7 @@ def thin_quorum(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Se
 
 
 def _goes_on(electorate: Electorate, presences: Mapping[str, Presence], lost: str, standing: Standing) -> bool:
+    """Return whether the partition would keep its quorum if the node `lost` failed."""
     known = QuorumFacts(
         presences={**presences, lost: Presence.LOST},
         seen_all=True,
@@ -82,10 +90,11 @@ def _goes_on(electorate: Electorate, presences: Mapping[str, Presence], lost: st
     return is_quorate(electorate, known)[0]
 
 
-# Fence devices that are not used because their word is worth nothing: what the status says of them, and of whom nothing else can end.
-
-
 def untrusted_devices(state: ReplicatedState) -> Iterator[Sentence]:
+    """Yield a banner for each fence device that is not used because its confirmation proves nothing.
+
+    Either its agent does not really fence a node, or it has reported a node as off that kept running.
+    """
     devices = read_devices(state.cib)
     for device, _ in ending_nobody(state.cib, devices):
         yield say("manager.device-ends-nobody", device=device.id, agent=device.agent)
@@ -95,17 +104,19 @@ def untrusted_devices(state: ReplicatedState) -> Iterator[Sentence]:
             yield say("manager.device-lied", device=device.id, node=lied[device.id])
 
 
-# What the status says of a store of two nodes: what each node has won, and that it stays closed until somebody does something.
+# The status of the two-node store (docs/store.md). Each node publishes in a node attribute whether it has "won" (holds)
+# keys and claims there, and why the store is closed, if it stays closed until an operator acts.
 
 
 def won_by(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tuple[str, won.Won]]:
-    """What a lost node has won is still its own."""
+    """Yield each node with what it holds in the store. A lost node keeps its holdings until it is known to be stopped."""
     for name, presence in sorted(presences.items()):
         if settled_by(presence) is None and (told := won.read(known_attribute(cib, name, won.ATTRIBUTE))) != won.Won():
             yield name, told
 
 
 def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
+    """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there."""
     for name in online:
         told = won.read(known_attribute(cib, name, won.ATTRIBUTE))
         if told.why:
@@ -114,10 +125,12 @@ def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
             yield say("store.failed", node=name, cause=cause[:200])
 
 
-SLOW_MAX = 5  # operations that a status names above all others
+SLOW_MAX = 5  # the most slow operations that get a banner
 
 
 class StatusPage:
+    """Collects the state of the manager's parts into a `StatusReply`."""
+
     def __init__(
         self,
         cluster: KnownCluster,
@@ -147,6 +160,7 @@ class StatusPage:
         self._wall_times = WallTimes()
 
     def reply(self, request: protocol.StatusQuery, now: int) -> protocol.StatusReply:
+        """Return the complete status, before any ACLs are applied."""
         cluster, situation = self._cluster, self._cluster.situation
         configuration, replica, view = cluster.configuration, cluster.replica, situation.view
         electorate, parts = cluster.electorate, cluster.optional_parts
@@ -156,11 +170,12 @@ class StatusPage:
         slowed = [Awaited(code="slowed-down", said=said) for said in self._controller.slowed_down()]
         waiting = (*self._waiting_for.waiting(now), *slowed)
         thin = thin_quorum(cluster, self._arbitration, now)
+        # The banners about services that are down come first.
         banners = (
             *(each.said for each in waiting),
             *self._banners(),
             *([thin] if thin is not None else []),
-        )  # what is down comes first
+        )
         banners += tuple(said for _, said in self._executor.slow()[:SLOW_MAX])
         return protocol.StatusReply(
             serial=request.serial,
@@ -203,11 +218,13 @@ class StatusPage:
         )
 
     def _rights(self) -> tuple[str, ...]:
+        """Return the names of the permissions that this partition has."""
         rights = self._cluster.situation.rights
         has = {"keep": rights.keep, "fence": rights.fence, "write": rights.write, "take-over": rights.take_over}
         return tuple(name for name, is_granted in has.items() if is_granted)
 
     def _nodes(self, now: int) -> tuple[protocol.NodeFacts, ...]:
+        """Return the status of each configured node."""
         cluster, situation = self._cluster, self._cluster.situation
         members = situation.view.members if situation.view is not None else ()
         up = situation.view.nodes if situation.view is not None else ()
@@ -241,6 +258,7 @@ class StatusPage:
         return tuple(nodes)
 
     def _list_polled(self) -> tuple[str, ...]:
+        """Return the services on this node whose failure is noticed only by their next monitor, and not by an event."""
         unheard, cib = self._executor.polled(), self._cluster.state.cib
         if "events" in self._cluster.optional_parts.disabled:
             return self._executor.services()
@@ -249,17 +267,20 @@ class StatusPage:
         return tuple(name for name in self._executor.services() if name in unheard or not hears_events(cib, name))
 
     def _usage(self) -> Iterator[usage.NodeUsage]:
+        """Yield the resource usage that each online node has published."""
         for name in self._cluster.situation.online:
             if "usage" in optional_parts.decode(
                 known_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)
             ):
-                continue  # its last figures would grow stale
+                continue  # the node has disabled its measurements, so its last figures would grow stale
             told = known_attribute(self._cluster.state.cib, name, usage.ATTRIBUTE)
             if told and (found := usage.read(name, told)) is not None:
                 yield found
 
     def _links(self) -> tuple[protocol.LinkState, ...]:
-        """The states of the links, without those of nodes and links that were removed: their last word is that they are down."""
+        """Return the state of each link. Removed nodes and links are left out, because their last reported state is
+        "down".
+        """
         configuration, told = self._cluster.configuration, self._link_facts.status
         peers = {node_id for _, node_id, _ in configuration.nodes}
         agreed, file = self._settings.agreed, self._settings.proposal
@@ -271,18 +292,20 @@ class StatusPage:
             if peer not in peers or not (change.up or settings is None or link in settings):
                 continue
             name, known = configuration.name_of(peer), found.get((change.peer, link))
-            kind, address = (known.kind, known.address) if known is not None else ("", "")  # as the engine began
+            # as configured when the engine started
+            kind, address = (known.kind, known.address) if known is not None else ("", "")
             if (agreed_link := (settings or {}).get(link)) is not None:
                 kind, address = agreed_link.kind, _address(agreed_link, name, configuration.engine)
             links.append(protocol.LinkState(peer=name, link=link, kind=kind, address=address, up=change.up))
         return tuple(links)
 
     def _keys_behind(self) -> tuple[str, ...]:
-        """Nodes that do not use the newest key yet."""
+        """Return the nodes that do not use the newest cluster key yet."""
         keys = self._link_facts.keys
         return tuple(map(self._cluster.configuration.name_of, keys.behind)) if keys is not None else ()
 
     def _banners(self) -> Iterator[Sentence]:
+        """Yield the warnings about the configuration, the arbiters, the members and this node."""
         cluster, situation, options = self._cluster, self._cluster.situation, self._cluster.options
         if (update := cluster.optional_parts.call("updates", None, self._updating.banner)) is not None:
             yield update
@@ -323,6 +346,7 @@ class StatusPage:
         )
 
     def _describe_disabled_parts(self) -> Iterator[Sentence]:
+        """Yield a banner for each optional part of a manager that was disabled after an exception."""
         cluster = self._cluster
         for name in dict.fromkeys((cluster.node, *status.node_names(cluster.state.cib))):
             parts = optional_parts.decode(known_attribute(cluster.state.cib, name, optional_parts.ATTRIBUTE))
@@ -330,6 +354,7 @@ class StatusPage:
             yield from optional_parts.format_parts(name, dict.fromkeys((*parts, *own)))
 
     def _of_nodes(self) -> Iterator[Sentence]:
+        """Yield the per-node warnings: lost configuration changes, a full run directory, and an unarmed watchdog."""
         state = self._cluster.state
         for name in sorted(state.nodes):
             for fork in (status.get_attribute(state.cib, name, LOST) or "").split():
@@ -338,13 +363,13 @@ class StatusPage:
                 yield say("manager.run-directory-full", node=name, directory=directory)
             record = self._cluster.promises.records.get(name)
             if record is not None and record.promise.off_ms and not record.promise.has_watchdog:
-                continue  # the other nodes count on it all the same, and `promise_banners` says so
+                continue  # the other nodes rely on its promise anyway, and `promise_banners` reports that
             if not may_be_armed(state.cib, name) or (record is not None and record.promise.reason == "unarmed"):
                 yield say("manager.watchdog-unarmed", node=name)
 
 
 def _address(link: Link, node: str, engine: str) -> str:
-    """A node's address on a link, as the engine names it."""
+    """Return a node's address on a link, in the form that the engine uses."""
     if isinstance(link, SerialLink):
         return link.devices.get(node, "")
     address = link.addresses.get(node, "")
@@ -352,12 +377,13 @@ def _address(link: Link, node: str, engine: str) -> str:
 
 
 def _shown(state: ReplicatedState) -> bytes:
+    """Return the serialized CIB, without the cluster's internal property sets."""
     with own_sets_aside(state.cib):
         return state.cib.serialize()
 
 
 def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
-    """All fencing actions that the log still knows, oldest first."""
+    """Return all fencing actions that are still in the history, oldest first."""
     records = []
     for fence in state.fences.values():
         request, result = fence.request, fence.result
@@ -387,4 +413,5 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
 
 
 def _coded(said: Said) -> Sentence | None:
+    """Return the message if it is a localized one, or None if it is plain text."""
     return said if isinstance(said, Sentence) else None

@@ -1,8 +1,10 @@
-"""Clients that wait until nothing is left to do, on whichever node they ask.
+"""Tracks the clients that wait for the cluster to become idle, on any node.
 
-Decided here: when such a wait is over, and the way to it. Only the DC knows whether anything is left to do: it answers its
-own clients at once and those of the other nodes through the log (`IdleAsked`, then `Noted` of the same request). A wait is
-told anew in each view, so that it outlives the DC. Bound: `WAITS_MAX` own ones, and as many of others.
+Only the DC knows whether anything is left to do. It answers its own clients directly, and those of other nodes through
+the replicated log: the client's node logs `IdleAsked`, and the DC replies with a `Noted` entry that has the same
+request id. A wait is announced again in each view (agreed membership), so it survives a change of the DC.
+
+At most `WAITS_MAX` waits of local clients are kept, and as many announced ones.
 """
 
 from __future__ import annotations
@@ -22,30 +24,37 @@ from ..cluster import KnownCluster
 from .answers import RC_TIMEOUT
 
 WAITS_MAX = 2_000
-RETRY_NS = 50 * MILLISECOND  # before the engine is given again what it had no room for, or had left
+# The delay before an entry is submitted again after the engine had no room for it or had left the group.
+RETRY_NS = 50 * MILLISECOND
 TIMER = "request-waits"
 
 
 class Wait(msgspec.Struct):
-    """One client's wait. `view`: in which it was told to the others. Over: `rc` and `message` are its answer."""
+    """One client's wait for the cluster to become idle."""
 
     client: int
     serial: int
-    deadline: int
-    view: ViewId | None = None
-    not_before: int = 0
-    rc: int = 0
+    deadline: int  # in ns
+    view: ViewId | None = None  # the view in which the wait was announced to the other members
+    not_before: int = 0  # the earliest time to announce it again, in ns
+    rc: int = 0  # `rc` and `message` are the reply, once the wait is over
     message: Said = ""
 
 
 class Waits:
-    """Every method returns what is over, as the `Wait` itself, and outputs."""
+    """The waits of local clients, and those that members have announced through the log.
+
+    The methods that return a list mix outputs with finished `Wait` objects. The caller sends the replies for the
+    latter.
+    """
 
     def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
-        self._own: dict[str, Wait] = {}  # by request id
-        self._told: dict[str, bool] = {}  # of all members, in this view: whether this node, as the DC, has answered
+        self._own: dict[str, Wait] = {}  # the waits of local clients, by request id
+        # The waits that members have announced in this view, by request id. The value is whether this node, as the DC,
+        # has answered.
+        self._told: dict[str, bool] = {}
         self._view: ViewId | None = None
 
     @property
@@ -57,7 +66,7 @@ class Waits:
         return bool(self._own or self._told)
 
     def add(self, key: str, client: int, request: protocol.WaitIdle, now: int) -> bool:
-        """Add a client's wait. Returns False if there is no room for another."""
+        """Add a client's wait. Return False if the limit is reached."""
         if len(self._own) >= WAITS_MAX:
             return False
         self._own[key] = Wait(client, request.serial, now + request.timeout_ms * MILLISECOND)
@@ -69,7 +78,9 @@ class Waits:
     def inner(
         self, entry: entries.IdleAsked | entries.Noted, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
     ) -> list[Wait | Output]:
-        """A wait was told to all, or the DC has answered it, or the word was lost and is said again."""
+        """Handle the announcement of a wait or the DC's answer. If the log has lost the entry, arrange to send it
+        again.
+        """
         self._forget_former_view()
         key = entry.request
         match event:
@@ -93,7 +104,11 @@ class Waits:
         return []
 
     def settle(self, now: int) -> list[Wait | Output]:
-        """What can be answered or told now; called when nothing else is left to do for an event."""
+        """Finish all waits if this node is the DC and the cluster is idle. Otherwise announce those that this view does
+        not know yet.
+
+        This is called when the manager has nothing else left to do for an event.
+        """
         replica = self._cluster.replica
         if replica is None or not self.any_open:
             return []
@@ -113,6 +128,7 @@ class Waits:
         return out
 
     def expired(self, now: int) -> list[Wait | Output]:
+        """Remove and return the waits that have timed out."""
         over = [key for key, wait in self._own.items() if wait.deadline <= now]
         out: list[Wait | Output] = []
         for key in over:
@@ -122,7 +138,7 @@ class Waits:
         return out
 
     def _forget_former_view(self) -> None:
-        """What was told in a view that is over is told again in the next by who still waits."""
+        """Drop the announcements of a previous view. Nodes whose clients still wait announce them again."""
         replica = self._cluster.replica
         view = None if replica is None or replica.view is None else replica.view.id
         if self._view != view:

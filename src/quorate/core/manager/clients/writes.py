@@ -1,7 +1,8 @@
-"""What clients want changed, as entries of the log.
+"""Turns clients' change requests into entries of the replicated log.
 
-Decided here: what is refused before it is logged, and what is logged in its place. `changes` judges a change of the configuration by its
-contents; `open_requests` sees an entry through.
+This module decides which requests are refused before they are logged, and which entry is logged for the others. The
+`changes` module checks the content of a configuration change, and `open_requests` tracks an entry until the client gets
+its reply.
 """
 
 from __future__ import annotations
@@ -39,48 +40,57 @@ from .open_requests import Logged, OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
 from .queries import Queries
 
-# Orders about tickets that a side without quorum is given, as booth gives them.
-# Tickets stand in the status section, which every side of a split cluster may change. When the sides meet, one state is kept, so an order
-# that was confirmed could be lost: a granted ticket's service runs nowhere, a revoked one's runs on beside the other site.
-# Decided here: such a side grants nothing. It carries out what takes a ticket away, because services may run on there, but does not
-# confirm it. That is said again as soon as there is a quorum, unless the ticket was granted anew in the meantime. Booth counts its orders
-# (`term`), and its count decides. Orders by hand have none: then the clocks of two nodes decide.
+# Ticket commands, such as those of booth, in a partition without quorum.
+#
+# Tickets are stored in the status section, which every partition of a split cluster may change. When the partitions
+# merge, only one state is kept, so a confirmed command could be lost: the service of a granted ticket would run
+# nowhere, and that of a revoked ticket would keep running at two sites.
+#
+# So a partition without quorum grants no ticket. It executes a command that revokes a ticket or puts it on standby,
+# because services may still run there, but does not confirm it. It logs the command again as soon as there is quorum,
+# unless the ticket has been granted again meanwhile. Booth numbers its commands (`term`), and that number decides which
+# is later. Manual commands have no number, so the clocks of two nodes are compared.
 
 
 def _orders(xml: bytes | None) -> dict[str, Element]:
-    """Ticket -> what is ordered. Those whose attributes alone are changed are left out."""
+    """Return the `ticket_state` elements of a change that set `granted` or `standby`, by ticket id."""
     if xml is None or b"ticket_state" not in xml:
         return {}
     try:
         found = parse_fragment(xml).iter("ticket_state")
     except CibError:
-        return {}  # it is refused with its reason when it is carried out
+        return {}  # the change is refused with the proper reason when it is applied
     return {each.get("id", ""): each for each in found if "granted" in each.attrib or "standby" in each.attrib}
 
 
 def _is_taken(state: Element) -> bool:
+    """Return whether a `ticket_state` element revokes the ticket or puts it on standby."""
     return not is_true(state.get("granted"), True) or is_true(state.get("standby"))
 
 
 class _Taken(NamedTuple):
-    """An order that no quorum has heard. `granted`: when the ticket was granted last, as this side knew it then. `term`: booth's number of
-    the order; "" for one that was given by hand."""
+    """A command that withdrew a ticket in a partition without quorum."""
 
     entry: entries.Change
-    granted: str
-    term: str
+    granted: str  # the ticket's `last-granted` time, as this partition knew it then
+    term: str  # booth's number for the command; "" for a manual command
 
 
 class TicketOrders:
-    """`settle` whenever something has changed."""
+    """Handles ticket commands without quorum, and repeats them once there is quorum. Call `repeat_withdrawals` after
+    every change.
+    """
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._taken: dict[str, _Taken] = {}  # by ticket
-        self._said_in = 0  # the epoch
+        self._taken: dict[str, _Taken] = {}  # the unconfirmed withdrawals, by ticket id
+        self._said_in = 0  # the log epoch in which they were last repeated
 
     def without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
-        """What is done about the order on a side without quorum, and what its client is told; None: it is like any other change."""
+        """Handle a change in a partition without quorum, and return the outputs and the message for the client.
+
+        Return None if the change is not a ticket command.
+        """
         orders = _orders(entry.xml)
         if not orders:
             return None
@@ -94,6 +104,7 @@ class TicketOrders:
         return [fx.Log(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(orders)))
 
     def settle(self, situation: ev.Situation, epoch: int) -> list[Output]:
+        """Log the withdrawals again that are not in effect, once per epoch, if the partition has quorum."""
         if not self._taken or not (situation.synced and situation.rights.quorate) or epoch == self._said_in:
             return []
         self._said_in = epoch
@@ -113,8 +124,12 @@ def _granted(state: Element | None) -> str:
 
 
 def _is_owed(state: Element | None, taken: _Taken) -> bool:
-    """Whether the ticket is still there as it was before the order. Two clocks are compared only if the others have granted it since the
-    nodes parted, and nobody has counted the orders."""
+    """Return whether the withdrawal must be repeated, because the ticket is still held and no later grant has
+    superseded the command.
+
+    The clocks of two nodes are compared only if the other partition has granted the ticket since the split and no
+    `term` decides.
+    """
     if state is None or _is_taken(state):
         return False
     term = state.get("term", "")
@@ -124,23 +139,27 @@ def _is_owed(state: Element | None, taken: _Taken) -> bool:
     return granted == taken.granted or not granted.isdecimal() or whole(granted) <= taken.entry.at
 
 
-# Why a change must not bring in a remote or guest node: a member has its name, or runs a release that knows no such nodes. The containers
-# of a bundle with a primitive inside are guest nodes, too.
-# Neither can be forced. Members of a former release take what runs on a remote node for stopped, and one of them may be the DC.
+# A change must not add a remote or guest node if a member has the same name, or if a member runs a release that does
+# not support such nodes. The containers of a bundle with a primitive inside are guest nodes too.
+# Neither refusal can be overridden by force. A member with an earlier release considers the resources on a remote node
+# stopped, and it may be the DC.
 
 
-_MARKS = (b"remote", b"bundle")
+_MARKS = (b"remote", b"bundle")  # a change that contains none of these adds no such node
 _IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
 
 
 def objection_to_newcomers(cluster: KnownCluster, xml: bytes | None) -> Said:
-    """One sentence that says what to do; "" when there is none. What the configuration has already is no news."""
+    """Return the reason to refuse a change that adds a remote or guest node, or "" if there is none.
+
+    The message says what to do. Nodes that are already configured are ignored.
+    """
     if xml is None or not any(mark in xml for mark in _MARKS):
         return ""
     try:
         top = parse_fragment(xml)
     except (CibError, etree.XMLSyntaxError, ValueError):
-        return ""  # whoever applies it says so better
+        return ""  # the change is refused with a better message when it is applied
     guests = [pair.get("value", "") for pair in top.iter("nvpair") if pair.get("name") == GUEST]
     named = (*connected_in(top), *guests, *bundles.nodes_in(top))
     coming = [name for name in named if name and name not in remote_names(cluster.state.cib)]
@@ -157,7 +176,10 @@ def objection_to_newcomers(cluster: KnownCluster, xml: bytes | None) -> Said:
 
 
 def _new_inside(cib: Cib, top: Element) -> str:
-    """A primitive that comes into a bundle: with the bundle, or by a patch set that creates it there."""
+    """Return the id of a primitive that the change adds to a bundle, or "".
+
+    The primitive either comes with the bundle, or a patch set creates it there.
+    """
     created = (each for each in top.iter("change") if _IN_BUNDLE.search(each.get("path", "")))
     there = {each.get("id") for each in cib.configuration.iterfind("resources/bundle/primitive")}
     coming = (
@@ -166,18 +188,23 @@ def _new_inside(cib: Cib, top: Element) -> str:
     return next((id for id in coming if id not in there), "")
 
 
-COMMAND_MAX = 1_000  # characters of it that the history keeps
+COMMAND_MAX = 1_000  # how many characters of a client's command line the history keeps
 _PROGRAM = lazy_pattern(r"[\w./+-]{1,64}(?: [\w-]{1,64})?", re.ASCII)
 
 
 def program(client: str) -> str:
-    """What a client may call itself, such as `cibadmin` or `quorate doctor`: the status shows it beside the user who made the last change,
-    so it holds no sentence that names another one. Nobody is the cluster itself."""
+    """Return the sanitized name of a client program, such as `cibadmin` or `quorate doctor`, or "".
+
+    The status shows this name beside the user who made the last change, so it must not contain text that names another
+    user. No client may use the name of the cluster itself.
+    """
     found = _PROGRAM.match(client)
     return "" if found is None or found[0] == CLIENT else found[0]
 
 
 class Writes:
+    """Checks clients' change requests, and submits the log entries for them."""
+
     def __init__(
         self, cluster: KnownCluster, attributes: Attributes, queries: Queries, logged: Logged, waiting: OpenRequests
     ) -> None:
@@ -189,6 +216,7 @@ class Writes:
         self.tickets = TicketOrders(cluster)
 
     def change(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[Output]:
+        """Check a CIB change and submit it to the log, or refuse it."""
         cluster = self._cluster
         state, situation = cluster.state, cluster.situation
         if request.request not in state.fates:
@@ -236,24 +264,30 @@ class Writes:
         return self._logged.submit(event, request.request, entry, now)
 
     def overtaken(self, key: str, waiting: OpenRequest) -> list[Output]:
-        """The answer to an order about a ticket that was on its way when this side lost its quorum. Empty for any other request."""
+        """Answer a ticket command that was in flight when this partition lost quorum. Return nothing for any other
+        request.
+        """
         if not isinstance(waiting.entry, entries.Change) or (outcome := self._unconfirmed(waiting.entry)) is None:
             return []
         done, message = outcome
-        if not done and (waiting.logged or key in self._cluster.state.fates):  # a grant that the others may have heard
+        # the other nodes may have received this grant
+        if not done and (waiting.logged or key in self._cluster.state.fates):
             return [self._logged.expire(key, waiting)]
         return [*done, self._open.close(key, rc=RC_QUORUM, message=message)]
 
     def _unconfirmed(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
+        """Return the outputs and the client's message if this is a ticket command in a partition without quorum, or
+        else None.
+        """
         situation = self._cluster.situation
         is_apart = situation.synced and not situation.rights.quorate and not situation.rights.write
         return self.tickets.without_quorum(entry) if is_apart and entry.is_of_status else None
 
     def remove(self, event: ev.Asked, request: protocol.NodeRemove, now: int) -> list[Output]:
-        """A change like any other: the node's element goes out of the configuration."""
+        """Remove a node's element from the configuration, as an ordinary CIB change."""
         state = self._cluster.state
         fate = state.fates.get(request.request)
-        if fate is not None:  # asked again after a lost answer
+        if fate is not None:  # the client retries after a lost reply
             return [reply(event, rc=fate[0], message=fate[1])]
         xml, objection = element_of(state, request.node), objection_to_removal(state, request.node)
         if objection:
@@ -272,7 +306,11 @@ class Writes:
         return self.change(event, change, now)
 
     def attribute(self, event: ev.Asked, request: protocol.AttributeSet, now: int) -> list[Output]:
-        """Answered when it is applied here, or at once if it has a delay (queries know it all the same)."""
+        """Set or delete a transient node attribute.
+
+        The client gets its reply when the update is applied on this node. If the update is delayed, or the client does
+        not want to wait, the reply is immediate; queries already return the new value.
+        """
         if request.pattern:
             try:
                 compiled(request.name)
@@ -298,8 +336,12 @@ class Writes:
         return [*self._attributes.release(update), *self._logged.submit(event, request.request, update, now)]
 
     def _set_later(self, update: entries.AttributeUpdate, delay_ms: int, now: int) -> Sequence[Output]:
-        """Once, though it is asked for again. A step (`++`) is added when it is applied, so that none of another node is lost; only one
-        that is delayed, or follows a value on its way, counts from what was set last here."""
+        """Queue an attribute update. A repeated request is queued only once.
+
+        An increment (`++`) is normally evaluated when the entry is applied, so that no increment from another node is
+        lost. Only one that is delayed, or that follows a pending update, is computed here from the last value set on
+        this node.
+        """
         before = self._attributes.expected(update.node, update.name, update.set_type)
         if before is not None and before.request == update.request:
             return []
@@ -309,7 +351,10 @@ class Writes:
         return self._attributes.set(update, delay_ms, now)
 
     def takeover_word(self, event: ev.Asked, request: protocol.TakeoverAsked, now: int) -> list[Output]:
-        """About a lost node; whether it may still be said is decided when it is applied."""
+        """Log an operator's decision ("now" or "no") about the failover of a lost node's services.
+
+        Whether the decision is still valid is checked when the entry is applied.
+        """
         state = self._cluster.state
         if request.word not in ("now", "no"):
             return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.word))]
@@ -334,8 +379,10 @@ class Writes:
         return self._logged.submit(event, word.request, word, now)
 
     def failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[Output]:
-        """Log a resource's failure that was reported by hand. It is written as the result of an `asyncmon` that nobody ran, as Pacemaker
-        does."""
+        """Log a resource failure that an operator has reported.
+
+        As in Pacemaker, it is recorded as the result of an `asyncmon` operation that never ran.
+        """
         cluster = self._cluster
         state = status.find_node_state(cluster.state.cib, request.node)
         history = (

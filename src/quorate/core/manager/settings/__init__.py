@@ -1,4 +1,6 @@
-"""This node's part in the cluster's settings."""
+"""The manager's handling of the cluster-wide settings (quorate.toml), on which the nodes agree through the replicated
+log.
+"""
 
 from .machine import AgreedSettings
 

@@ -1,7 +1,10 @@
-"""Changes of the settings that clients of this node ask for.
+"""Handles clients' requests to read or change the cluster-wide settings.
 
-Decided here: which change is refused at once, when one goes into the log, and when its client is answered: when every member uses the
-settings, or when that cannot come to be. `agreed` is in each method what holds now.
+This module decides which changes are refused at once, when a change is submitted to the replicated log, and when the
+client gets its reply: once every member uses the new settings, or once that has become impossible.
+
+In every method, `agreed` is the settings currently in effect, or None if the nodes have not agreed on any. While a
+change is in progress, `agreed.former` holds the previous settings.
 """
 
 from __future__ import annotations
@@ -37,18 +40,20 @@ OK, CONFIGURATION, DISCONNECTED, QUORUM, UNSAFE, INDETERMINATE = 0, 78, 102, 106
 
 
 class _Open(msgspec.Struct):
-    """A change that a client of this node has asked for."""
+    """A client's change of the settings that has no reply yet."""
 
     client: int
     serial: int
     change: SettingsChange
     user: str
-    deadline: int
-    logged: bool = False
-    engine: str = ""  # that all nodes are to change to
+    deadline: int  # in ns
+    logged: bool = False  # the change has been submitted to the log
+    engine: str = ""  # the engine that all nodes are to change to, if that is the change
 
 
 class SettingsRequests:
+    """Tracks the settings requests of this node's clients until they are answered."""
+
     def __init__(
         self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching
     ) -> None:
@@ -59,6 +64,7 @@ class SettingsRequests:
         self._open: dict[str, _Open] = {}
 
     def asked(self, event: ev.Asked, agreed: Agreed | None, now: int) -> list[Output]:
+        """Answer a query, or accept or refuse a change."""
         request = event.request
         if isinstance(request, SettingsQuery):
             return [self._reply(event.client, request.serial, agreed)]
@@ -69,7 +75,7 @@ class SettingsRequests:
             if len(self._open) >= OPEN_MAX:
                 return [self._reply(event.client, request.serial, agreed, UNSAFE, say("refusals.too-many-changes"))]
             rc, message = self._refusal(request, agreed, now)
-            if rc not in (OK, DISCONNECTED):  # a change of view takes a moment
+            if rc not in (OK, DISCONNECTED):  # DISCONNECTED may pass: a view change takes a moment
                 return [self._reply(event.client, request.serial, agreed, rc, message)]
             if not rc and agreed is not None and request.next.says_the_same(agreed):
                 return [self._reply(event.client, request.serial, agreed)]
@@ -79,21 +85,22 @@ class SettingsRequests:
         if known is not None:
             told = say("refusals.asked-again")
             return [*out, self._reply(known.client, known.serial, agreed, INDETERMINATE, told)]
-        return out  # `settle` puts it into the log
+        return out  # `advance` submits the change to the log
 
     def client_gone(self, client: int) -> None:
         self._open = {key: waiting for key, waiting in self._open.items() if waiting.client != client}
 
     def lost(self, entry: entries.Entry) -> None:
-        """The log lost it: once more, if it may still be."""
+        """Mark a change whose entry the log has lost, so that it is submitted again if it is still allowed."""
         if (waiting := self._open.get(getattr(entry, "request", "").removeprefix(WORD))) is not None:
             waiting.logged = False
 
     def timer(self, now: int) -> list[Output]:
+        """Set the timer again while any change is pending."""
         return [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)] if self._open else []
 
     def settle(self, agreed: Agreed | None, now: int) -> list[Output]:
-        """Answer what is due, and put into the log what can go there."""
+        """Reply to the changes that have finished or timed out, and submit those that can be logged now."""
         out: list[Output] = []
         for key, waiting in list(self._open.items()):
             rc, message, is_over = self._outcome(waiting, agreed, now)
@@ -110,16 +117,18 @@ class SettingsRequests:
         return out
 
     def _refusal(self, request: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
-        """Whether nothing is to be tried at all, and why."""
+        """Return the exit code and the reason if the change must not be tried now, or else `(OK, "")`.
+
+        `DISCONNECTED` marks a temporary obstacle, for which the change waits.
+        """
         state, situation = self._cluster.state, self._cluster.situation
         if not situation.synced:
             return DISCONNECTED, say("refusals.not-joined-wait")
         if agreed is None:
             return CONFIGURATION, self._why_none()
         if not (situation.rights.quorate and situation.rights.write):
-            is_passing = (
-                situation.rights.quorate or situation.rights.deliberating
-            )  # an arbiter or a disk has not answered yet
+            # The obstacle is temporary if an arbiter or a disk has just not answered yet.
+            is_passing = situation.rights.quorate or situation.rights.deliberating
             return (DISCONNECTED if is_passing else QUORUM), say("refusals.settings-no-quorum")
         if request.next.epoch != agreed.epoch:
             return UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
@@ -137,13 +146,16 @@ class SettingsRequests:
         if problem := agreement.objection(agreed, step) or membership.objection(state, step):
             return UNSAFE, problem
         if problem := still_in_ring(situation.view, agreed, step):
-            return DISCONNECTED, problem  # it may be ending
+            return DISCONNECTED, problem  # the removed node's Corosync may be about to exit
         costs = "" if request.force else costs_quorum(state, self._arbitration, step, now)
         return (QUORUM, costs) if costs else (OK, "")
 
     def _may_act(self, node: str) -> Said:
-        """Why no other machine can take the place of this one yet; "" when it can. The first boot of the new one would settle what was owed
-        for the former."""
+        """Return why another machine cannot replace this node yet, or "" if it can.
+
+        The first boot of the new machine would count as proof that the old one has stopped, and cancel any fencing that
+        is still due.
+        """
         presence = self._cluster.state.presence(node)
         if is_present(presence):
             return say("refusals.node-runs", node=node)
@@ -152,7 +164,9 @@ class SettingsRequests:
         return "" if writes_no_more(presence) else say("refusals.node-may-act", node=node)
 
     def _unknown_to_some(self, following: Agreed) -> Said:
-        """Why not all members can have these settings."""
+        """Return why some members cannot use these settings, or "": a remote node has a node's name, or a member's
+        release is too old.
+        """
         state, replica = self._cluster.state, self._cluster.replica
         if taken := next((node.name for node in following.nodes if node.name in remote_names(state.cib)), ""):
             return say("refusals.remote-has-name", node=taken)
@@ -161,6 +175,9 @@ class SettingsRequests:
         return say("refusals.old-release", nodes=old) if old else ""
 
     def _refused_engine(self, agreed: Agreed, following: Agreed) -> tuple[int, Said]:
+        """Return the exit code and the reason if the engine (the membership layer) cannot be changed now, or else `(OK,
+        "")`.
+        """
         if not msgspec.structs.replace(following, engine=agreed.engine).says_the_same(agreed):
             return CONFIGURATION, say("refusals.engine-alone", engine=following.engine)
         if agreed.former is not None:
@@ -169,6 +186,7 @@ class SettingsRequests:
         return (UNSAFE, problem) if problem else (OK, "")
 
     def _why_none(self) -> Said:
+        """Return why the nodes have not agreed on any settings yet."""
         replica, digest = self._cluster.replica, self._cluster.configuration.settings_digest
         hellos = dict(sorted(replica.hellos.items())) if replica is not None else {}
         if old := [name for name, hello in hellos.items() if hello.settings_epoch < 0]:
@@ -178,6 +196,7 @@ class SettingsRequests:
         return say("refusals.settings-none")
 
     def _entry(self, waiting: _Open, agreed: Agreed) -> fx.Log:
+        """Mark the change as submitted, and return the effect that logs its first step."""
         cluster = self._cluster
         if waiting.change.next.engine != agreed.engine:
             waiting.logged, waiting.engine = True, waiting.change.next.engine
@@ -190,7 +209,7 @@ class SettingsRequests:
         return fx.Log(entry=change)
 
     def _outcome(self, waiting: _Open, agreed: Agreed | None, now: int) -> tuple[int, Said, bool]:
-        """The answer, and whether it is due."""
+        """Return the exit code and message for a change, and whether they are final."""
         replica, fate = self._cluster.replica, self._cluster.state.fates.get(waiting.change.request)
         if fate is not None:
             is_over = bool(fate[0]) or (self._is_active(agreed) and replica is not None and replica.settings_everywhere)
@@ -207,10 +226,12 @@ class SettingsRequests:
         return rc, message, rc not in (OK, DISCONNECTED)
 
     def _is_active(self, agreed: Agreed | None) -> bool:
+        """Return whether the settings are committed and no change is in progress."""
         replica = self._cluster.replica
         return agreed is not None and agreed.former is None and replica is not None and replica.settings_stand
 
     def _unfinished(self, agreed: Agreed | None, applied: bool) -> Said:
+        """Return the message for a change that has timed out."""
         if not applied:
             return say("refusals.not-confirmed")
         problem = to_ending(self._cluster.state, self._cluster.situation.view, agreed) if agreed is not None else ""

@@ -1,7 +1,9 @@
-"""What the nodes' own files say otherwise than was agreed: this node's quorate.toml, and those of the other members.
+"""Tracks where the nodes' settings files (quorate.toml) differ from the settings that the cluster has agreed on.
 
-Decided here: when a file is somebody's wish, and when it is merely behind. Nothing else may depend on a file once there are agreed
-settings. `agreed` is in each method what holds now.
+This module decides whether a file that differs was edited, and so is a proposal for a change, or merely lags behind.
+Once there are agreed settings, nothing else may depend on a file.
+
+In every method, `agreed` is the settings currently in effect.
 """
 
 from __future__ import annotations
@@ -14,26 +16,29 @@ from quorate.model.settings.agreed import Agreed, AgreedError
 
 from ..cluster import KnownCluster
 
-_FILE = "settings-file:"  # begins the request of a note that tells of a member's file
+_FILE = "settings-file:"  # the prefix of the request id of a log entry that announces a member's file
 
 
 class SettingsFiles:
-    """Keeps track of the nodes' settings files that differ from what was agreed. `passed` is what this node's file says, if other settings
-    were agreed since it was edited: it is nobody's wish any more."""
+    """Keeps track of the settings files, on this node and on the other members, that differ from the agreed settings."""
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._edited: Agreed | None = (
-            None  # what this node's file says, if somebody has edited it since the last agreement
-        )
+        # The content of this node's file, if it has been edited since the last agreement.
+        self._edited: Agreed | None = None
         self._before: Agreed | None = None  # the settings that were agreed last
-        self._told: dict[str, Agreed | None] = {}  # what other members' files say, told in this view
+        self._told: dict[str, Agreed | None] = {}  # the files that members have announced in this view, by node
         self._number = 0
+        # The content of this node's edited file if other settings have been agreed since the edit. The edit is then
+        # superseded, and is not adopted automatically.
         self.passed: Agreed | None = None
 
     def start(self, agreed: Agreed | None) -> None:
-        """Compare this node's file with the configuration from the disk: a file that differs from what was agreed by then has been edited.
-        A node that has never agreed takes what the others have."""
+        """Compare this node's file with the agreed settings from its disk. A file that differs from them has been
+        edited.
+
+        A node that has never agreed on settings adopts those of the other nodes.
+        """
         configuration = self._cluster.configuration
         if agreed is not None and not configuration.is_file_written:
             self._look_at(configuration.file, agreed)
@@ -41,13 +46,15 @@ class SettingsFiles:
         self.passed = self._edited if self._edited == configuration.passed else None
 
     def _look_at(self, file: Agreed | None, agreed: Agreed | None) -> None:
+        """Record the file as edited if it matches neither the agreed settings nor, during a change, the former ones."""
         known = () if agreed is None else (agreed,) if agreed.former is None else (agreed, agreed.former)
         is_edited = file is not None and bool(known) and not any(file.says_the_same(each) for each in known)
         self._edited = file if is_edited else None
 
     def read(self, file: Agreed, agreed: Agreed | None) -> list[Output]:
-        """Take in this node's file, which has changed while the manager runs, and tell the members if it proposes something else than
-        before."""
+        """Handle a change of this node's file while the manager runs. Announce it to the members if the file's proposal
+        has changed.
+        """
         cluster, before = self._cluster, self.proposal(agreed)
         self._look_at(file, agreed)
         proposal = self.proposal(agreed)
@@ -63,12 +70,12 @@ class SettingsFiles:
         ]
 
     def proposal(self, agreed: Agreed | None) -> Agreed | None:
-        """What this node's file says, where something else was agreed."""
+        """Return the content of this node's file if it was edited and differs from the agreed settings, or else None."""
         file = self._edited
         return file if agreed is not None and file is not None and not file.says_the_same(agreed) else None
 
     def follow(self, agreed: Agreed) -> None:
-        """These hold, and cannot be undone: an edited file that says the same follows again."""
+        """Record settings that can no longer be undone. An edited file that matches them no longer counts as edited."""
         if self._edited is not None and self._edited.says_the_same(agreed):
             self._edited = None
         if self._edited is None:
@@ -78,16 +85,18 @@ class SettingsFiles:
         self._before = agreed
 
     def told(self, entry: entries.Noted) -> None:
-        """A member's file has changed."""
+        """Record a member's announcement that its file has changed. Other notes are ignored."""
         if entry.request.startswith(_FILE):
             self._told[entry.request.removeprefix(_FILE).partition(":")[0]] = _parsed(entry.message)
 
     def view_changed(self) -> None:
-        """Each member says anew what its file has."""
+        """Forget the announcements. In a new view (membership), each member reports its file again in its hello
+        message.
+        """
         self._told.clear()
 
     def proposals(self, agreed: Agreed | None) -> dict[str, Agreed]:
-        """The settings in the files of those members whose file says something else than was agreed."""
+        """Return the content of each member's file that differs from the agreed settings, by node."""
         replica = self._cluster.replica
         hellos = replica.hellos if replica is not None else {}
         found = {name: _parsed(hello.file.decode(errors="replace")) for name, hello in hellos.items()}
@@ -100,7 +109,7 @@ class SettingsFiles:
         }
 
     def of_nodes(self, agreed: Agreed | None) -> tuple[NodeSettings, ...]:
-        """Who is here, and what its file says."""
+        """Return for each configured node whether it is a member, and its file if that differs."""
         replica = self._cluster.replica
         hellos = replica.hellos if replica is not None else {}
         files, epoch = self.proposals(agreed), agreed.epoch if agreed is not None else 0
@@ -111,6 +120,7 @@ class SettingsFiles:
 
 
 def _parsed(text: str) -> Agreed | None:
+    """Return the settings in `text`, or None if it is empty or invalid."""
     try:
         return Agreed.parse(text) if text else None
     except AgreedError:

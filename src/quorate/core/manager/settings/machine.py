@@ -1,8 +1,15 @@
-"""This node's part in the cluster's settings: it follows what was agreed, and tells engine and driver.
+"""Follows the settings that the cluster has agreed on, and passes them to the engine and the driver.
 
-Decided here: when they work by new settings. They are told when a change is over and committed: then no view can undo it, and nobody
-counts by the former any more. What the DC puts into the log is in `steps`, what clients ask for in `clients`, what files say in `files`,
-the change of the group layer in `switching`.
+The engine is the membership and messaging process, and the driver is the program that runs the manager. They get new
+settings when a change is finished and committed. From then on no view change can undo it, and no node counts by the
+former settings.
+
+The other modules of this package do the rest:
+
+- `steps` has the changes that the DC logs on its own.
+- `clients` handles clients' requests.
+- `files` tracks the nodes' settings files.
+- `switching` changes the engine.
 """
 
 from __future__ import annotations
@@ -30,11 +37,13 @@ from .files import SettingsFiles
 from .steps import Steps, to_ending
 from .switching import Search, Switching
 
-SHOWN_MAX = 4
+SHOWN_MAX = 4  # the most differences that a status banner lists
 
 
 class AgreedSettings(ManagerPart):
-    """Follows the settings that the cluster has agreed on. The manager calls `follow` before each look at the situation."""
+    """The part of the manager that follows the agreed settings. The manager calls `refresh` before it recomputes the
+    situation.
+    """
 
     EVENTS = (
         ev.FileRead,
@@ -58,10 +67,10 @@ class AgreedSettings(ManagerPart):
         records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
-        self._local = cluster.configuration
+        self._local = cluster.configuration  # the configuration from this node's own file
         self.agreed: Agreed | None = None
-        self.engine: group.Reconfigured | None = None
-        self._told: Agreed | None = None  # engine and driver
+        self.engine: group.Reconfigured | None = None  # the engine's last answer to new settings
+        self._told: Agreed | None = None  # the settings last passed to the engine and the driver
         self._files = SettingsFiles(cluster)
         self._search = Search(cluster, executor, signs)
         self._switching = Switching(cluster, engine_restarts, self._search)
@@ -69,37 +78,43 @@ class AgreedSettings(ManagerPart):
         self._clients = SettingsRequests(cluster, arbitration, self._files, self._switching)
 
     def start(self) -> None:
-        """Begin to follow the settings in the configuration from the disk."""
+        """Load the agreed settings from the stored configuration, and compare this node's file with them."""
         self.follow()
         self._files.start(self.agreed)
 
     @property
     def proposal(self) -> Agreed | None:
-        """What this node's file says, where something else was agreed."""
+        """The content of this node's file if it was edited and differs from the agreed settings, or else None."""
         return self._files.proposal(self.agreed)
 
     @property
     def away_until(self) -> int:
-        """The time until which this node may be without a group, because all change their engine; 0 if they do not."""
+        """The time until which this node may be without a membership because all nodes change their engine, or 0 if
+        they do not.
+        """
         return self._switching.away_until
 
     @property
     def running_engine(self) -> str:
-        """The engine that runs on this node. While it is being changed, it is not the agreed one."""
+        """The engine that runs on this node. During an engine change it differs from the agreed one."""
         return self._switching.engine
 
     @property
     def seeks_engine(self) -> bool:
-        """Whether the others may serve on another engine than this node's, so that it has to look there before it has quorum alone."""
+        """Whether the other nodes may be running on the other engine, so that this node must check there before it has
+        quorum alone.
+        """
         return self._search.waits
 
     @property
     def awaits_engine(self) -> bool:
-        """Whether all change their engine and this node's has not ended yet."""
+        """Whether all nodes are changing their engine, and this node's former engine has not exited yet."""
         return self._switching.is_awaited
 
     def follow(self) -> bool:
-        """Whether the settings that this node has applied are others than before; then all that is counted by them is."""
+        """Read the agreed settings from the CIB, and return whether they have changed. If so, update
+        `KnownCluster.configuration`.
+        """
         agreed = agreed_in(self._cluster.state.cib)
         if agreed is self.agreed or agreed == self.agreed:
             return False
@@ -108,12 +123,15 @@ class AgreedSettings(ManagerPart):
         return True
 
     def _settle(self, now: int) -> list[Output]:
+        """Advance the engine change, the DC's steps and the clients' requests."""
         engines = self._switching.settle(self.agreed, self.proposal is not None, now) if self.agreed is not None else []
-        told = self._tell()  # first: that a change of the engine is open is forgotten when the disk has what was agreed
+        # These effects come first: the record of an open engine change may be deleted only after the agreed settings
+        # are on disk.
+        told = self._tell()
         return [*told, *engines, *self._steps.lead(self.agreed, now), *self._clients.settle(self.agreed, now)]
 
     def _tell(self) -> list[Output]:
-        """Engine and driver: what holds now, once it cannot be undone."""
+        """Pass the agreed settings to the engine and the driver, once they can no longer be undone."""
         replica, agreed = self._cluster.replica, self.agreed
         if (
             agreed is None
@@ -125,11 +143,11 @@ class AgreedSettings(ManagerPart):
             return []
         self._told = agreed
         self._files.follow(agreed)
-        wanted = self.proposal  # an edited file has its links, as at the start
+        wanted = self.proposal  # the links of an edited file apply, as they do at the start
         told = fx.Report(severity="notice", code="settings-agreed", fields={"epoch": str(agreed.epoch)})
         for_engine = agreed if wanted is None else agreed.with_links_of(wanted)
         out: list[Output] = [told, fx.SaveSettings(agreed=agreed, passed=self._files.passed)]
-        is_as_begun = agreed.epoch == 1 and wanted is None  # the first settings are those of the file
+        is_as_begun = agreed.epoch == 1 and wanted is None  # the first agreed settings are those of the file
         return out if is_as_begun else [*out, fx.ToEngine(request=group.Reconfigure(agreed=for_engine))]
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -141,7 +159,8 @@ class AgreedSettings(ManagerPart):
                 return [*self._clients.timer(now), *self._settle(now)]
             case ev.FileRead():
                 return self._files.read(event.file, self.agreed)
-            case ev.Applied(entry=entries.Noted() as note):  # a member's file has changed, or the engine is to be
+            # a member's file has changed, or an engine change is announced
+            case ev.Applied(entry=entries.Noted() as note):
                 self._files.told(note)
                 self._switching.told(note)
             case ev.EntryLost():
@@ -154,15 +173,20 @@ class AgreedSettings(ManagerPart):
                 self._files.view_changed()
                 self._search.view_changed(event.view, now)
             case group.EngineGone():
-                self._told = None  # the next engine must be told anew
+                self._told = None  # the next engine must get the settings again
                 self._switching.engine_left()
                 self._search.engine_left()
         return ()
 
     def _heard(self, agreed: Agreed) -> list[Output]:
-        """Peers have newer settings and this node is in no view with them. Its engine may know by them whom to talk to; what counts here
-        comes with the cluster's state. Both steps of a change have one epoch: who has only the first is behind. Who has the last may
-        have lost the others before it told its engine."""
+        """Pass newer settings from peers to the engine, while this node shares no view with those peers.
+
+        The engine may need them to know which nodes to contact. The manager itself gets the settings only with the
+        replicated state.
+
+        Both steps of a change have the same epoch, so a node that has only the first step is behind. A node that has
+        the last step may have lost the other nodes before it informed its engine.
+        """
         own, rights = self.agreed, self._cluster.situation.rights
         is_ours = agreed.cluster == self._cluster.configuration.cluster and (
             own is None or own.identity == agreed.identity
@@ -173,6 +197,7 @@ class AgreedSettings(ManagerPart):
         return [fx.ToEngine(request=group.Reconfigure(agreed=agreed))]
 
     def _reconfigured(self, event: group.Reconfigured) -> list[Output]:
+        """Record the engine's answer to new settings, and warn once if it could not apply them."""
         known, self.engine = self.engine, event
         if event.problem and (known is None or known.problem != event.problem):
             return [fx.Report(severity="warning", code="settings-not-active", fields={"problem": event.problem})]
@@ -185,7 +210,9 @@ class AgreedSettings(ManagerPart):
         self._clients.client_gone(client)
 
     def banners(self) -> list[Sentence]:
-        """Whose file says something else than holds."""
+        """Return a status banner for each node whose file differs from the agreed settings, and one if a change cannot
+        finish.
+        """
         agreed = self.agreed
         if agreed is None:
             return []

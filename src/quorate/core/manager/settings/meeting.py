@@ -1,8 +1,11 @@
-"""While all nodes change their engine, each is alone on the next one for a moment. The manager hears of the group when all are there, or
-when the time for that is over: alone it may have no quorum, and would stop what it runs.
+"""Delays engine events while all nodes change their engine (the membership and messaging process).
 
-Nothing is left out and nothing changes its place: it is as if the manager had read its socket late. It is so after each end of an engine
-until then, as all may go back to the former one.
+During the change, each node is alone on the new engine for a moment. Alone it may have no quorum, and would stop its
+services. So the driver passes engine events through a `Meeting`, which gives the new views to the manager only when all
+nodes have joined or the deadline has passed.
+
+No event is dropped or reordered: it is as if the manager had read its socket late. Until the deadline this applies
+after every exit of an engine, because all nodes may go back to the former one.
 """
 
 from __future__ import annotations
@@ -15,22 +18,23 @@ _OF_VIEWS = (group.ViewChanged, group.Delivered, group.SubmissionLost)
 
 
 class Meeting:
-    """Holds back the views of a new engine until all nodes have met on it, or the time is over. `until` is that time, in ns of BOOTTIME."""
+    """Holds back the views of a new engine until all nodes have joined it or the deadline has passed."""
 
     def __init__(self) -> None:
-        self.until = 0
+        self.until = 0  # the deadline, in BOOTTIME ns
         self._nodes: frozenset[int] = frozenset()
-        self._has_left = False  # an engine has ended, and not all have met since
+        self._has_left = False  # an engine has exited, and not all nodes have met since
         self._held: list[group.EngineEvent] = []
 
     def begin(self, nodes: Collection[int], until: int) -> None:
+        """Expect an engine change after which the nodes with these ids should meet by `until`."""
         self._nodes, self.until = frozenset(nodes), until
 
     def hear(self, event: group.EngineEvent, now: int) -> list[group.EngineEvent]:
-        """What the manager is to hear now."""
+        """Take one engine event, and return the events that the manager should receive now."""
         if isinstance(event, group.EngineGone):
             self._has_left = now < self.until
-            self._held.clear()  # its views are over, and nothing was submitted in them
+            self._held.clear()  # its views have ended, and nothing was submitted in them
             return [event]
         if now >= self.until:
             return [*self.over(), event]
@@ -42,7 +46,7 @@ class Meeting:
         return []
 
     def over(self) -> list[group.EngineEvent]:
-        """What was held back."""
+        """End the wait, and return the events that were held back."""
         self.until = 0
         return self._told()
 

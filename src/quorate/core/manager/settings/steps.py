@@ -1,7 +1,12 @@
-"""The DC's part in the cluster's settings: what it puts into the log by itself.
+"""The changes of the cluster-wide settings that the DC logs on its own.
 
-Decided here: when the first settings are agreed on, when a change ends or is undone, when a node that was added gets its vote, when
-files that were all edited alike become the cluster's. `core/quorum/agreement` has the steps themselves.
+A change has two steps. After the first, both the former and the next settings count; the second finishes or undoes the
+change. `core/quorum/agreement` builds the steps. This module decides:
+
+- when the first settings are agreed;
+- when a change is finished or undone;
+- when an added node gets its vote;
+- when files that were all edited in the same way become the cluster's settings.
 """
 
 from __future__ import annotations
@@ -31,12 +36,15 @@ from ..promise_records import PromiseRecords
 from .files import SettingsFiles
 from .switching import Switching
 
-# What speaks against a change of the settings at present, beside what the settings themselves say (`core/quorum/agreement`).
+# Obstacles to a change that come from the current state of the cluster. `core/quorum/agreement` checks the settings
+# themselves.
 
 
 def still_in_ring(view: group.View | None, known: Agreed | None, step: Agreed) -> Said:
-    """Which removed nodes still have their Corosync in the ring. The ring breaks, for minutes and for all, when those who stay take
-    a neighbour out of their files."""
+    """Return a refusal that names the removed nodes whose Corosync is still in the ring, or "".
+
+    If the remaining nodes remove such a neighbour from their files, the ring breaks for all nodes for minutes.
+    """
     if view is None or known is None:
         return ""
     former = known if known.former is None else known.former
@@ -48,14 +56,16 @@ def still_in_ring(view: group.View | None, known: Agreed | None, step: Agreed) -
 
 
 def to_ending(state: ReplicatedState, view: group.View | None, agreed: Agreed) -> Said:
-    """Why the change that is under way cannot end yet."""
+    """Return why the change in progress cannot be finished yet, or ""."""
     step = agreement.ended(agreed)
     return membership.objection(state, step) or still_in_ring(view, agreed, step)
 
 
 def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed, now: int) -> Said:
-    """Why those who are here would have no quorum by it, while it is under way or in the end; "" when they have. An arbiter that is new or
-    changed has granted nothing yet."""
+    """Return a refusal if the present nodes would have no quorum during or after the change, or else "".
+
+    An arbiter (a tie-breaker that is not a node) that is new or changed has not granted its vote yet.
+    """
     standing = arbitration.standing(now, agreement.leaving_arbiters(step))
     staying = msgspec.structs.replace(standing, granted=standing.granted - standing.leaving, leaving=0)
     for settings, heard in ((step, standing), (agreement.ended(step), staying)):
@@ -70,11 +80,13 @@ def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed,
     return ""
 
 
-RETRY_NS = 500 * MILLISECOND  # before a step is tried again that the log lost
+RETRY_NS = 500 * MILLISECOND  # the delay before a step that the log has lost is submitted again
 STEP_TIMER = "settings-step"
 
 
 class Steps:
+    """Logs the next step of the settings when this node is the DC."""
+
     def __init__(
         self,
         cluster: KnownCluster,
@@ -88,10 +100,13 @@ class Steps:
         self._arbitration = arbitration
         self._files = files
         self._switching = switching
-        self._last: tuple[str, int] = ("", 0)  # the step that was put into the log, and when
+        self._last: tuple[str, int] = ("", 0)  # the text of the last submitted step, and its time
         self._number = 0
 
     def lead(self, agreed: Agreed | None, now: int) -> list[Output]:
+        """Submit the next step, if one is due and this node is the DC of a quorate partition that may change the
+        configuration.
+        """
         cluster, replica = self._cluster, self._cluster.replica
         situation, rights = cluster.situation, cluster.situation.rights
         if replica is None or cluster.configuration.file is None or situation.dc != cluster.node:
@@ -112,7 +127,11 @@ class Steps:
         return [fx.Log(entry=entry), fx.SetTimer(name=STEP_TIMER, at=now + RETRY_NS)]
 
     def _first(self, replica: Replication) -> Agreed | None:
-        """The files', once all members of the view have the same. A released version among them cannot keep them."""
+        """Return the settings of the files as the first agreed settings, once all members of the view have the same
+        file.
+
+        Return None while a member runs an earlier release that cannot keep agreed settings.
+        """
         cluster, file = self._cluster, self._cluster.configuration.file
         view, digest = cluster.situation.view, cluster.configuration.settings_digest
         assert file is not None
@@ -125,6 +144,7 @@ class Steps:
         return msgspec.structs.replace(file, epoch=1, identity=identity)
 
     def _next(self, replica: Replication, agreed: Agreed, now: int) -> Agreed | None:
+        """Return the next step after `agreed`, or None if none is due."""
         cluster = self._cluster
         if agreed.former is not None:
             if not replica.settings_everywhere:
@@ -144,9 +164,12 @@ class Steps:
         return self._of_all_files(agreed, now)
 
     def _is_recorded(self, now: int) -> bool:
-        """Return whether a node that missed the first step can get no quorum by the former settings any more. No timeout ends this wait.
+        """Return whether a node that missed the first step can no longer get quorum under the former settings. This
+        wait has no timeout.
 
-        A member of an earlier release can neither open a lineage nor tell that an arbiter has recorded one."""
+        A member with an earlier release can neither open a lineage (an epoch that an arbiter records) nor report that
+        an arbiter has recorded one, so there is no wait then.
+        """
         cluster = self._cluster
         former = cluster.electorate.former
         if former is None or not former.arbiter_votes or cluster.log.older_than(PROMISES):
@@ -154,15 +177,18 @@ class Steps:
         return self._records.is_known_to_majority(cluster.situation.online, now)
 
     def _is_void(self, step: Agreed) -> bool:
-        """Whether a node that is being removed has come back meanwhile."""
+        """Return whether a node that is being removed has come back meanwhile, so that the change must be undone."""
         staying = {node.name for node in step.nodes}
         gone = [node.name for node in step.former.nodes if node.name not in staying] if step.former is not None else []
         return any(name in self._cluster.situation.online for name in gone)
 
     def _of_all_files(self, agreed: Agreed, now: int) -> Agreed | None:
-        """All files were edited alike and all nodes started again: the way in which settings were changed of old. That a node is gone
-        must stand in two files at least: one may be a mistake while that node is stopped. A file that was edited before the last change
-        would take that back."""
+        """Return the step that adopts the nodes' files if all were edited in the same way, or else None.
+
+        This supports the traditional way to change settings: edit all files and restart all nodes. The removal of a
+        node must appear in at least two files, because a single file may be a mistake made while that node is stopped.
+        A file that was edited before the last change is not adopted, because it would revert that change.
+        """
         state, wanted = self._cluster.state, self._files.proposal(agreed)
         if wanted is None or self._files.passed is not None:
             return None

@@ -1,20 +1,27 @@
-"""Another group layer under a running cluster: all nodes change it at one moment, and keep it when they meet on it.
+"""Changes the engine (the membership and messaging layer: quorate's own, or Corosync) of a running cluster.
 
-Decided here: when the engines change, that the others are awaited meanwhile, and when everybody goes back. Nodes on different engines
-do not hear each other, so neither can be agreed on in between. Word of the change goes through the log while all are here; each node
-changes its engine `CHANGE_LEAD_NS` later. Whoever then misses a node for `MEET_NS` goes back to the former engine, and the others, who
-miss this one, do so too. Once all have met, the DC has the cluster agree on the engine, as on any other setting (`settings`). A node that
-fails in between may come back with the wrong engine: it looks for the others (`Search`).
+Nodes on different engines cannot hear each other, so nothing can be agreed during the change. All nodes therefore
+switch at the same moment, and keep the new engine if they all meet on it:
 
-Managers and services run on. On a busy machine an engine takes long to start, so a node may be without a group for longer than after
-the end of an engine that nobody wanted: for `CHANGE_AWAY_NS` from the change on, there and back. Nobody takes its services meanwhile:
+- The change is announced through the replicated log while all nodes are online. Each node switches `CHANGE_LEAD_NS`
+  later.
+- A node that then misses another node for `MEET_NS` goes back to the former engine. The others now miss this node, and
+  go back too.
+- Once all have met, the DC has the cluster agree on the engine, as on any other setting (`steps`).
+- A node that fails during the change may come back with the wrong engine. It then searches for the others (`Search`).
 
-* With fencing nothing starts elsewhere before the node is fenced, however long anybody waits. The others only wait so that they do not
-  fence a healthy node.
-* Where the operator has done without fencing, time must do. The node begins to stop `CHANGE_AWAY_NS` after its change. The others count
-  from their own, and it may be later by `CHANGE_LEAD_NS` and a token: a node that hears of the change later than that sees that the others
-  are gone, and does not begin. So they wait for that, too, and then for all of its stops (`arbitration/lost_node_waits`).
-* A node that has made a self-fencing promise makes it longer by `CHANGE_AWAY_NS` before its engine ends (`own_promise`).
+Managers and services keep running. On a busy machine an engine is slow to start, so a node may be without a membership
+for longer than after an engine crash: for `CHANGE_AWAY_NS` from the switch, which covers the way there and back. No
+other node takes over its services meanwhile:
+
+- With fencing, nothing starts elsewhere before the node is fenced, however long anybody waits. The others wait only so
+  that they do not fence a healthy node.
+- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_AWAY_NS` after its switch. The
+  others count from their own switch, and the node's may be later by `CHANGE_LEAD_NS` plus a token timeout. (A node that
+  hears of the change even later sees that the others are gone, and does not switch.) So they wait for that margin too,
+  and then for all of the node's stops (`arbitration/lost_node_waits`).
+- A node that has promised to self-fence extends its promise by `CHANGE_AWAY_NS` before its engine exits
+  (`own_promise`).
 """
 
 from __future__ import annotations
@@ -36,51 +43,62 @@ from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
 from ..signs import Signs
 
-# A node that may run another engine than the others looks for them on both.
-# Nodes on different engines do not hear each other. One that fails while all change their engine may come back with the former one when
-# the others have agreed on the next, or with the next one when they have gone back. So each node keeps on its disk between which engines
-# the change was, until all nodes are together on the engine that is agreed on. As long as that stands there, a node that has no quorum
-# and runs nothing changes to the other engine now and then, for a moment. Most of the time it has the former one, as all others that
-# look, so these meet there.
-# An engine gives no right: whatever a node finds, its rights follow from views, as after any other end of an engine. But a node that has
-# just been started, and would have quorum alone, waits until it has looked on both: else it would fence a healthy node that serves.
-# Two nodes may lose each other in the moment in which they agree. Where nobody can fence, each goes on alone, on its own engine. As soon
-# as something shows that the other one is alive, the one on the next engine looks on the former, too, and keeps what it runs meanwhile.
+# The search for the other nodes on both engines.
+#
+# A node that fails during an engine change may come back with the former engine after the others have agreed on the
+# next one, or with the next one after they have gone back. So each node keeps both engines of the change on disk until
+# all nodes are together on the agreed engine. While that record exists, a node that has no quorum and runs no services
+# switches to the other engine briefly from time to time. It spends most of its time on the former engine, as all
+# searching nodes do, so they meet there.
+#
+# An engine grants no permissions: whatever a node finds, its permissions follow from its views, as after any other exit
+# of an engine. But a node that has just started, and would have quorum alone, waits until it has tried both engines.
+# Otherwise it would fence a healthy node that runs services.
+#
+# Two nodes may lose each other at the moment when they agree. If neither can fence, each continues alone on its own
+# engine. As soon as there is a sign that the other node is alive, the node on the next engine also tries the former
+# one, and keeps its services meanwhile.
 
 
-STAY_NS = 10 * SECOND  # at first: by then those who go back to the former engine are there
-STAY_MAX_NS = 60 * SECOND  # it doubles each time that nobody was found
-DOUBLED_MAX = 3
-VISIT_NS = 8 * SECOND
-NO_VIEW_NS = 30 * SECOND  # the next engine does not start
-SAY_NS = 20 * SECOND  # the supervisor takes back an engine that is not agreed on, and of which it hears nothing more
+STAY_NS = 10 * SECOND  # the first stay on an engine; by then the nodes that go back have arrived
+STAY_MAX_NS = 60 * SECOND  # the longest stay; it doubles after each unsuccessful visit
+DOUBLED_MAX = 3  # how often the stay is doubled at most
+VISIT_NS = 8 * SECOND  # the length of a visit to the other engine
+NO_VIEW_NS = 30 * SECOND  # after this long without a view, the next engine has failed to start
+# The interval at which the request for an engine that is not the agreed one is repeated. The supervisor reverts such an
+# engine if it hears nothing more about it.
+SAY_NS = 20 * SECOND
 
 
 class Search:
-    """Looks for the other nodes on both engines after a change of the engine. `between`: the former and the next engine of a change that
-    may not have ended on all nodes; empty: there is none. `is_new`: since this manager began there was no view. `is_alone`: nobody else was
-    met on the present engine."""
+    """Searches for the other nodes on both engines after an engine change."""
 
     def __init__(self, cluster: KnownCluster, executor: Executor, signs: Signs) -> None:
         self._cluster = cluster
         self._executor = executor
         self._signs = signs
+        # The former and the next engine of a change that may not have finished on all nodes. It is empty if there is
+        # none.
         self.between = cluster.configuration.between
+        # `is_new`: this manager has had no view yet. `is_alone`: no other node has been seen on the current engine.
         self.is_new = self.is_alone = True
         self._waits = False
-        self._changes = 0  # of the engine
-        self._visits = False  # it goes on alone on the engine that was agreed on, and looks on the other one
-        self._viewed_at: int | None = None  # the present view; None: there is none
-        self._said_at = 0
-        self._look_at = 0
+        self._changes = 0  # how often the search has switched the engine
+        # Whether the node continues alone on the agreed engine, and is only visiting the other one.
+        self._visits = False
+        self._viewed_at: int | None = None  # when the current view began; None if there is none
+        self._said_at = 0  # when the engine was last requested from the supervisor
+        self._look_at = 0  # the time for which the timer is set
 
     @property
     def waits(self) -> bool:
-        """Whether this node, alone since it was started, has not looked on both engines yet: until then it has no quorum."""
+        """Whether this node has been alone since its start and has not tried both engines yet. Until it has, it has no
+        quorum.
+        """
         return self._waits and bool(self.between)
 
     def begin(self, former: str, following: str) -> None:
-        """All change their engine."""
+        """Record that all nodes begin to change their engine."""
         self.between, self.is_alone, self._waits, self._changes = (former, following), True, False, 0
 
     def view_changed(self, view: group.View, now: int) -> None:
@@ -94,8 +112,11 @@ class Search:
         self._viewed_at = None
 
     def settle(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> tuple[str, list[fx.Effect]]:
-        """The engine that this node is to have instead of `engine`, or the same, and what is to be done. `is_edited`: this node's file says
-        something else than was agreed."""
+        """Take the next step of the search. Return the engine that this node should run, which may still be `engine`,
+        and the effects.
+
+        `is_edited` says that this node's settings file differs from the agreed settings.
+        """
         if not self.between:
             return engine, []
         if self._is_over(agreed, engine):
@@ -116,21 +137,21 @@ class Search:
         return engine, self._look_again(say_at if look_at is None else min(say_at, look_at))
 
     def _is_over(self, agreed: Agreed, engine: str) -> bool:
-        """All nodes are together on the engine that is agreed on, and each has that on its disk."""
+        """Return whether all nodes are together on the agreed engine, and each has that setting on disk."""
         replica, online = self._cluster.replica, self._cluster.situation.online
         is_whole = all(name in online or name in agreed.awaited for name in agreed.names)
         is_agreed = agreed.former is None and agreed.engine == engine
         return is_whole and is_agreed and replica is not None and replica.settings_everywhere
 
     def _leaves_at(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> int | None:
-        """The time at which this node changes to the other engine if nothing happens; None if it does not."""
+        """Return when this node switches to the other engine if nothing else happens, or None if it stays."""
         situation, former = self._cluster.situation, self.between[0]
         if self._viewed_at is None:
             return self._said_at + NO_VIEW_NS if engine != former and self._changes else None
         if not situation.synced:
             return None
         if situation.rights.fence and self.is_alone and engine != agreed.engine and not is_edited:
-            # it goes on alone, and the others look for it on the engine that was agreed on
+            # The node continues alone, and the others search for it on the agreed engine.
             return self._viewed_at + VISIT_NS if self._visits else now
         if situation.rights.deliberating:
             return None
@@ -144,10 +165,11 @@ class Search:
         return self._viewed_at + VISIT_NS
 
     def _sees_others(self) -> bool:
-        """Something shows that a node that is missed is alive."""
+        """Return whether a missing node shows signs of life."""
         return any(self._signs.is_seen(name) for name, _, _ in self._cluster.configuration.nodes)
 
     def _say(self, engine: str, now: int) -> list[fx.Effect]:
+        """Ask the supervisor to run this engine, and set the timer to repeat the request."""
         self._said_at = now
         return [fx.SwitchEngine(engine=engine, at=now, between=self.between), *self._look_again(now + SAY_NS)]
 
@@ -158,43 +180,46 @@ class Search:
         return [fx.SetTimer(name="settings-search", at=at)]
 
 
-WORD = "settings-engine:"  # begins the request of the note that tells all nodes to change it
-SURE_NS = 500 * MILLISECOND  # before the change: who is missed then may be ahead by a moment
-MEET_NS = 8 * SECOND
-TOLD_NS = (
-    CHANGE_AWAY_NS - SECOND
-)  # then a node hears who is there, though not all are: before it would stop what it runs
-RETURN_NS = 4 * SECOND  # at least: all had met, and lose one before they have agreed
-LOOK_NS = 100 * MILLISECOND
+WORD = "settings-engine:"  # the prefix of the request id of the log entry that announces the change
+# A node that goes missing within this time before the switch does not abort the change: it may just have switched
+# slightly earlier.
+SURE_NS = 500 * MILLISECOND
+MEET_NS = 8 * SECOND  # how long after the switch all nodes have to meet on the new engine
+# After this time the manager gets the new view even if nodes are missing. That is before it would stop its services.
+TOLD_NS = CHANGE_AWAY_NS - SECOND
+# The minimum time to meet again on the former engine. It matters if all nodes had met, and lose one before they have
+# agreed.
+RETURN_NS = 4 * SECOND
+LOOK_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
 
 
 class _Trial(msgspec.Struct):
-    """A change of the engine that is under way and not agreed on yet. `has_left`: the former engine has ended."""
+    """An engine change that is in progress and not agreed yet."""
 
-    engine: str
+    engine: str  # the new engine
     former: str
-    at: int
-    has_left: bool = False
-    look_at: int = 0
+    at: int  # when this node switches, in ns
+    has_left: bool = False  # the former engine has exited
+    look_at: int = 0  # the time of the next check, in ns
 
 
 class Switching:
-    """Changes the engine under a running cluster, and goes back if the nodes do not meet on the new one. `engine` is the one that runs
-    here. `problem`: why the last change of it was undone; empty: it was not. `away_until`: until then this node may be without a group and
-    keep what it runs, because its engine is changed; 0: it is not."""
+    """Changes the engine of a running cluster, and goes back if the nodes do not meet on the new one."""
 
     def __init__(self, cluster: KnownCluster, engine_restarts: EngineRestarts, search: Search) -> None:
         self._cluster = cluster
         self._engine_restarts = engine_restarts
         self._search = search
-        self._word = ""
+        self._word = ""  # the engine of an announced change that has not begun yet
         self._trial: _Trial | None = None
-        self.problem: Said = ""
-        self.engine = cluster.configuration.engine
+        self.problem: Said = ""  # why the last change was undone; empty if it was not
+        self.engine = cluster.configuration.engine  # the engine that runs on this node
+        # Until this time the node may be without a membership and keep its services, because its engine is being
+        # changed. It is 0 otherwise.
         self.away_until = 0
 
     def objection(self) -> Said:
-        """Why the engine cannot be changed at present; "" when it can."""
+        """Return why the engine cannot be changed now, or "" if it can."""
         if self._trial is not None:
             return say("refusals.engine-under-way")
         if away := self._away():
@@ -206,16 +231,18 @@ class Switching:
         return [name for name, _, _ in self._cluster.configuration.nodes if name not in online]
 
     def _missing(self) -> list[str]:
-        """The nodes that are not in the engine's view, which is there before the managers have talked."""
+        """Return the nodes that are not in the engine's view. That view exists before the managers have synchronized."""
         replica = self._cluster.replica
         members = replica.view.members if replica is not None and replica.view is not None else ()
         return [name for name, node_id, _ in self._cluster.configuration.nodes if node_id not in members]
 
     def asked(self, request: str, engine: str) -> fx.Log:
+        """Return the effect that announces a change to this engine through the log."""
         self.problem = ""
         return fx.Log(entry=entries.Noted(request=WORD + request, rc=0, message=engine))
 
     def told(self, entry: entries.Noted) -> None:
+        """Record the announcement of an engine change. Other notes are ignored."""
         if entry.request.startswith(WORD):
             self._word = entry.message
 
@@ -225,24 +252,28 @@ class Switching:
 
     @property
     def is_awaited(self) -> bool:
-        """The change has been told, and the former engine has not ended here. Who is missed then may be ahead."""
+        """Whether the change has been announced and this node's former engine has not exited yet. A missing node may
+        then just have switched earlier.
+        """
         return self._trial is not None and not self._trial.has_left
 
     @property
     def met_on(self) -> str:
-        """The engine on which all nodes are together, and that is not agreed on yet."""
+        """The new engine if all nodes have met on it and it is not agreed yet, or else ""."""
         trial = self._trial
         return trial.engine if trial is not None and trial.has_left and not self._missing() and not self._away() else ""
 
     def found_on(self, agreed: Agreed) -> str:
-        """The engine on which nodes have found each other, where another one is agreed on."""
+        """Return the engine on which the search has found other nodes, if that is not the agreed one, or else ""."""
         search = self._search
         is_found = self._trial is None and bool(search.between) and not search.is_alone
         return self.engine if is_found and self.engine != agreed.engine else ""
 
     def settle(self, agreed: Agreed, is_edited: bool, now: int) -> list[fx.Effect]:
-        """Take the next step of a change of the engine: begin it, end it, go back, or look for the others. `is_edited`: this node's file
-        says something else than was agreed."""
+        """Take the next step of an engine change: begin it, finish it, go back, or search for the other nodes.
+
+        `is_edited` says that this node's settings file differs from the agreed settings.
+        """
         out: list[fx.Effect] = []
         engine = agreed.engine
         if self._word:
@@ -251,9 +282,8 @@ class Switching:
                 out += self._begin(wanted, engine, now)
         trial = self._trial
         if trial is None:
-            is_behind = (
-                engine != self.engine and not is_edited
-            )  # this node ended when all had agreed, and before its file was written
+            # This happens if the node stopped after all had agreed, and before its file was written.
+            is_behind = engine != self.engine and not is_edited
             if is_behind and (self._search.is_new or not self._search.between):
                 self.engine = engine
                 out.append(fx.SwitchEngine(engine=engine, at=now, between=self._search.between))
@@ -285,12 +315,13 @@ class Switching:
         return [told, fx.SwitchEngine(engine=engine, at=at, meet_by=at + TOLD_NS, between=self._search.between)]
 
     def _awaited_until(self, node: str, now: int) -> int:
-        """The time until which another node may keep its services, if the change is told now."""
+        """Return the time until which another node may keep its services, if the change is announced now."""
         cluster = self._cluster
         stops_ms = 0 if cluster.options.stonith_enabled else all_stops_ms(cluster.state.cib, node)
         return engine_change_until(now, cluster.configuration.token_ms, stops_ms)
 
     def _back(self, trial: _Trial, missing: list[str], now: int) -> list[fx.Effect]:
+        """Abort the change, record why, and return to the former engine."""
         self._trial, self.engine = None, trial.former
         names, meet_ms = tuple(missing), MEET_NS // MILLISECOND
         told_at = max(trial.at + TOLD_NS, now + RETURN_NS)
@@ -298,10 +329,11 @@ class Switching:
             self.away_until, told_at = 0, now
             self.problem = say("refusals.engine-not-begun", nodes=names, former=trial.former)
         else:
+            # Either the former engine has not exited, or there has been no view since it did.
             if len(missing) in (
                 0,
                 len(self._cluster.configuration.nodes),
-            ):  # it has not left, or heard of no view since
+            ):
                 self.problem = say("refusals.engine-not-met", engine=trial.engine, meet_ms=meet_ms, former=trial.former)
             else:
                 self.problem = say(
@@ -311,6 +343,8 @@ class Switching:
         return [told, fx.SwitchEngine(engine=trial.former, at=now, meet_by=told_at, between=self._search.between)]
 
     def _others(self) -> list[str]:
-        """Their engines end as this one does: as good as a sign that the machines are alive."""
+        """Return the names of the other nodes. Their engines exit just as this one does, which counts as a sign that
+        their machines are alive.
+        """
         known = self._cluster.configuration
         return [name for name, _, _ in known.nodes if name != known.node]

@@ -1,1 +1,1 @@
-"""What is to be done for that, and in which order."""
+"""The scheduler stage that creates the actions needed to reach the chosen placement, and orders them."""

@@ -1,4 +1,8 @@
-"""Groups, clones and bundles: the actions that stand for those of all members, and what flags these give them."""
+"""Actions of collective resources (groups, clones and bundles).
+
+A collective has pseudo-actions that stand for the actions of all its members. This module creates them, derives their
+flags from those of the members, and orders the instances of interleaved clones.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +31,12 @@ STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8
 
 
 def create_actions(ws: WorkingSet, rsc: Resource) -> None:
-    """Every action that the decision for the resource needs."""
+    """Create all actions that the placement of the resource requires."""
     METHODS[rsc.kind].create_actions(ws, rsc)
 
 
 def action_flags(rsc: Resource, action: Action, node: Node | None) -> int:
-    """Flags of a collective's action, as those of its members make them."""
+    """Return the effective flags of an action. For a collective, they are derived from its members' actions."""
     return METHODS[rsc.kind].action_flags(rsc, action, node)
 
 
@@ -48,18 +52,24 @@ _STARTED_TASK = {done: task for task, done in DONE_TASK.items()}
 
 
 def _original_task(action: Action) -> str:
-    """The members' task that a collective's action stands for; notifications stand for what they announce."""
+    """Return the members' task that a collective's action stands for. A notification stands for the task that it
+    announces.
+    """
     task = _announced(action)
     return _STARTED_TASK.get(task, task)
 
 
 def _announced(action: Action) -> str:
+    """Return the task that a notification announces, or the task of any other action."""
     if action.task not in ("notify", "notified"):
         return action.task
     return split_key(action.key)[1].rpartition("_")[2]
 
 
 def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
+    """Return the flags of a group's action as its members' actions determine them. The action itself may become
+    required or unrunnable.
+    """
     flags = OPTIONAL | RUNNABLE | PSEUDO
     task = _original_task(action)
     for member in group_rsc.children:
@@ -80,8 +90,11 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
 
 
 def _collective_flags(instances: list[Resource], action: Action, node: Node | None) -> int:
+    """Return the flags of a clone's or bundle's action: required if any instance's is, and runnable if any instance's
+    is.
+    """
     flags = OPTIONAL | RUNNABLE | PSEUDO
-    # groups say themselves when all of them is done, primitives are done with what they do
+    # A group has its own completion action; a primitive is complete when the task itself is.
     task = (
         _original_task(action)
         if not instances or instances[0].kind is ResourceVariant.PRIMITIVE
@@ -150,6 +163,7 @@ def _create_instance_actions(
 
 
 def _state(rsc: Resource) -> int:
+    """Return the bits `STARTING`, `STOPPING`, `ACTIVE` and `RESTARTING` that apply to the resource or its members."""
     if rsc.children:
         state = 0
         for child in rsc.children:
@@ -169,7 +183,7 @@ def _state(rsc: Resource) -> int:
 
 
 def _changes(rsc: Resource, task: str, flags: int) -> bool:
-    """Whether anything in `rsc` is really promoted (or demoted)."""
+    """Return whether anything in `rsc` has a required action for `task` (promote or demote) with one of `flags`."""
     return any(
         action.task == task and action.flags & flags and not action.flags & OPTIONAL for action in rsc.actions
     ) or any(_changes(child, task, flags) for child in rsc.children)
@@ -186,7 +200,8 @@ def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
         gates += [begin, end]
     create_promotion_operations(ws, clone, *gates)
     for instance in clone.children:
-        instance.priority = clone.priority  # the chance was of the election only
+        # The instance's own priority only served to choose which ones to promote.
+        instance.priority = clone.priority
 
 
 def create_bundle_actions(ws: WorkingSet, bundle: Resource) -> None:
@@ -218,11 +233,11 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
     return _collective_flags(containers_of(bundle), action, node)
 
 
-# Interleaved ordering of two clones: each instance waits only for its neighbour on the same node.
+# Interleaved ordering of two clones: each instance waits only for the other clone's instance on the same node.
 
 
 class UpdatesRelations(Protocol):
-    """Who works off the relations, as far as it is needed here."""
+    """The part of `RelationUpdater` that this module needs."""
 
     ws: WorkingSet
 
@@ -250,9 +265,14 @@ def update_interleaved(
     mask: int,
     kind: int,
 ) -> int:
+    """Apply an ordering between two interleaved collectives to each pair of instances on the same node.
+
+    Return a bit mask: 1 if the `first` side changed, 2 if the `then` side did.
+    """
     ws = updater.ws
     assert first.rsc is not None and then.rsc is not None
-    current = first.key.endswith(("_stopped_0", "_demoted_0"))  # where it was, not where it will be
+    # Match instances by their current node, not their assigned one.
+    current = first.key.endswith(("_stopped_0", "_demoted_0"))
     changed = 0
     for then_instance in instances_of(then.rsc):
         first_instance = find_compatible_instance(ws, then_instance, first.rsc, current)
@@ -278,7 +298,9 @@ def update_interleaved(
 
 
 def _instance_action(action: Action, instance: Resource, node: Node | None, is_first: bool) -> Action | None:
-    """The instance's part of a collective's action; for bundles that of the container or of what runs inside."""
+    """Return an instance's share of a collective's action. In a bundle, it is the action of the container or of the
+    resource inside.
+    """
     task = _original_task(action)
     rsc = instance
     if instance.parent is not None and instance.parent.kind is ResourceVariant.BUNDLE:
@@ -294,7 +316,9 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
 
 
 def _unassign_if_mandatory(updater: UpdatesRelations, instance: Resource, kind: int, current: bool) -> bool:
-    """An instance without a neighbour to wait for cannot start."""
+    """Unassign an instance that has no counterpart to wait for, if the ordering is mandatory. Return whether it was
+    assigned.
+    """
     if current or not kind & (UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN):
         return False
     ws = updater.ws

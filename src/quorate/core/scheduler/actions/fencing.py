@@ -1,4 +1,4 @@
-"""Fencing and shutdown of nodes, and what waits for them."""
+"""Schedules the fencing, unfencing and shutdown of nodes, and orders resource actions around them."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ from .notifications import order_after_fencing
 
 
 def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
+    """Create the fencing and shutdown actions of all nodes. The DC goes down last."""
     managed = any(_any_managed(ws, rsc) for rsc in ws.resources)
     dc_down: Action | None = None
     fencings: list[Action] = []
@@ -74,7 +75,9 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
 
 
 def _any_managed(ws: WorkingSet, rsc: Resource) -> bool:
-    """What is only left alone because its node is away counts, too."""
+    """Return whether anything in `rsc` is managed. A resource that is only left alone because its node is offline
+    counts too.
+    """
     is_spared = rsc.blocked and who_left_with(ws, rsc) is not None
     return rsc.managed or is_spared or any(_any_managed(ws, child) for child in rsc.children)
 
@@ -93,8 +96,8 @@ def _order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) -
         if rsc is None or action.node is not node or action.task != "stop":
             continue
         if rsc.maintenance or node.maintenance or not (rsc.managed or rsc.blocked):
-            continue  # it may stay; what is blocked by a failure keeps its node
-        action.flags &= ~OPTIONAL  # also what cannot be stopped would have to be
+            continue  # It may keep running. A resource that is blocked by a failure does prevent the shutdown.
+        action.flags &= ~OPTIONAL  # The stop is required even if it cannot be executed.
         add_ordering(ws, rsc, None, action, None, None, shutdown, ORDERED | UNRUNNABLE_FIRST_BLOCKS)
 
 
@@ -113,7 +116,7 @@ def _order_resource(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
     target = fencing.node
     assert target is not None
     for action in rsc.actions:
-        # a migration is a start elsewhere
+        # A migration counts as a start on another node.
         needs = rsc.requires if action.task in ("migrate_to", "migrate_from") else required_rights(rsc, action.task)
         if needs >= Requires.FENCING:
             if not is_free_of_fencing(ws, rsc, action.task, action.node):
@@ -125,7 +128,9 @@ def _order_resource(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
 
 
 def _is_known(rsc: Resource, node: Node) -> bool:
-    """What is known of one instance of an anonymous clone is known of all."""
+    """Return whether the resource's state on the node is known. For an anonymous clone, one instance's state counts for
+    all.
+    """
     if node.index in rsc.known_on:
         return True
     clone = rsc.parent
@@ -135,6 +140,7 @@ def _is_known(rsc: Resource, node: Node) -> bool:
 
 
 def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
+    """Turn the resource's stops and demotions on the fencing target into pseudo-actions, which the fencing implies."""
     top = rsc.top
     implicit = rsc.requires >= Requires.FENCING or target.is_guest
     stops = find_actions(rsc, op_key(rsc.id, "stop"), target)
@@ -142,7 +148,7 @@ def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None
     for action in stops:
         action.flags |= PSEUDO | RUNNABLE
         if implicit:
-            if not rsc.is_bundled:  # there the stop of the bundle tells when
+            if not rsc.is_bundled:  # In a bundle, the bundle's own stop determines the order.
                 order(fencing, action, GUEST_ALLOWED | ORDERED)
             order(fencing, parent_stop, GUEST_ALLOWED | ORDERED)
         if rsc.notify:
@@ -162,7 +168,7 @@ def _is_unfenced(node: Node) -> bool:
 
 
 def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node, reason: str) -> None:
-    """Have a node unfenced, if it is there. A change of `rsc` is a reason only if that is a fencing device."""
+    """Schedule the unfencing of a node if it is online. A change of `rsc` is a reason only if that is a fence device."""
     if (
         ws.enable_unfencing
         and (rsc is None or rsc.is_fencing_device)
@@ -174,7 +180,7 @@ def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node, reason: 
 
 
 def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, flags: int) -> None:
-    """A node must have its access back before anything that needs it is probed or started there."""
+    """Order a probe or start after the node's unfencing, if the resource needs the access that unfencing restores."""
     if not ws.enable_unfencing:
         return
     if not (rsc.is_fencing_device or rsc.requires is Requires.UNFENCING):
@@ -186,7 +192,7 @@ def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, 
 
 
 def _fence_guest(ws: WorkingSet, node: Node) -> None:
-    """A guest is fenced by stopping its container: a point in the order that stands for it."""
+    """Create the pseudo-action that stands for the fencing of a guest node, which is done by stopping its container."""
     assert node.remote_resource is not None
     container = node.remote_resource.container
     stop: Action | None = None
@@ -210,18 +216,21 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
     _order_vs_fence(ws, fencing)
 
 
-# What comes back where it was need not wait until another node is fenced.
-# A lost node is fenced because it may still run what is started elsewhere. A service that was active on a healthy node, and of which the
-# lost node certainly has nothing, is no such case: its restart in place is free of the fencing. All that is unknown counts as "may run".
-# The executor asks again when the start's turn comes, and goes by what it has seen itself (`core/executor/activity`).
-# Decided here: which starts and promotions these are. Their other orderings stay, also those behind what was on the lost node. In
-# Pacemaker's recorded decisions every start waits for every fencing.
+# A restart in place need not wait until another node is fenced. A lost node is fenced because it may still run what is
+# started elsewhere. That does not apply to a service that was active on a healthy node and is certainly not active on
+# the lost one. An unknown state counts as "may run". The executor checks again just before the start, using its own
+# observations (`core/executor/activity`). The functions below decide which starts and promotions are exempt. Their
+# other orderings remain, including those after resources that were on the lost node. In Pacemaker's recorded
+# transitions, every start waits for every fencing.
 
-_BEFORE = {"start": Role.STARTED, "promote": Role.PROMOTED}  # the least that it was
+# The role that the resource must already have, by task.
+_BEFORE = {"start": Role.STARTED, "promote": Role.PROMOTED}
 
 
 def is_free_of_fencing(ws: WorkingSet, rsc: Resource, task: str, node: Node | None) -> bool:
-    """Whether this action may go ahead of the fencing of any other node. `rsc`: a primitive or an instance of one."""
+    """Return whether this action need not wait for the fencing of any other node. `rsc` is a primitive or an instance
+    of one.
+    """
     least = _BEFORE.get(task)
     if least is None or node is None or rsc.requires is not Requires.FENCING or not is_ours(ws):
         return False
@@ -231,8 +240,11 @@ def is_free_of_fencing(ws: WorkingSet, rsc: Resource, task: str, node: Node | No
 
 
 def _may_have(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Whether the node's history leaves any doubt that the resource is stopped there. A name with a number may be from a time when the
-    resource was configured otherwise; only unique instances are told apart by it."""
+    """Return whether the node's history leaves any doubt that the resource is stopped there.
+
+    A history name with an instance number may date from an earlier configuration, so the number only distinguishes
+    unique instances.
+    """
     known = False
     for element, name, operations in ws.extra.get("history_elements", {}).get(node.name, ()):
         if not _is_of(rsc, name):

@@ -1,4 +1,6 @@
-"""Notifications: instances of a clone with notify=true are told before and after what happens to any of them."""
+"""Clone notifications: the instances of a clone with notify=true are notified before and after an action on any of
+them.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +16,19 @@ from . import under_way
 
 
 class Notifier(msgspec.Struct, eq=False):
-    """Everything about the notifications of one kind of action of one clone."""
+    """The notification data for one task (start, stop, promote or demote) of one clone."""
 
     task: str
-    pre: Action | None = None
+    pre: Action | None = None  # These four pseudo-actions begin and complete the pre and post notifications.
     pre_done: Action | None = None
     post: Action | None = None
     post_done: Action | None = None
     entries: dict[str, list[tuple[str, str]]] = msgspec.field(
         default_factory=dict
-    )  # state or task -> [(resource, node name)]
+    )  # State or task -> [(resource, node name)].
+    # The `notify_*` meta attributes that the agents receive.
     keys: dict[str, str] = msgspec.field(default_factory=dict)
-    allowed: dict[int, int] | None = None
+    allowed: dict[int, int] | None = None  # The clone's allowed nodes.
 
 
 def _pseudo(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str) -> Action:
@@ -39,6 +42,9 @@ def _pseudo(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str)
 def _notifier(
     ws: WorkingSet, rsc: Resource, task: str, action: Action | None, complete: Action | None
 ) -> Notifier | None:
+    """Create and order the pseudo-actions for the notifications before `action` and after `complete`. Return None
+    without notify=true.
+    """
     if not rsc.notify:
         return None
     found = Notifier(task)
@@ -77,6 +83,7 @@ def create_pseudo_operations(
     stop: Action,
     stopped: Action,
 ) -> None:
+    """Create the notifiers for a clone's start and stop."""
     info = clone.clone
     assert info is not None
     if info.start_notifier is None:
@@ -94,6 +101,7 @@ def create_promotion_operations(
     demote: Action,
     demoted: Action,
 ) -> None:
+    """Create the notifiers for a clone's promotion and demotion."""
     info = clone.clone
     assert info is not None
     if info.promote_notifier is None:
@@ -112,7 +120,7 @@ def _order_notifiers(first: Notifier | None, then: Notifier | None) -> None:
 
 
 def create_notifications(ws: WorkingSet, clone: Resource) -> None:
-    """Made last, when it is known what happens."""
+    """Create the notify actions of a clone's instances. This runs last, when all other actions are known."""
     info = clone.clone
     if info is None or not clone.notify:
         return
@@ -130,6 +138,7 @@ _TASKS = ("start", "stop", "promote", "demote")
 
 
 def _collect(ws: WorkingSet, rsc: Resource, activity: bool, notifier: Notifier) -> None:
+    """Add the state of each instance to `notifier.entries`, and optionally its scheduled actions."""
     if notifier.allowed is None:
         notifier.allowed = rsc.allowed
     if rsc.children:
@@ -159,6 +168,7 @@ def _number(entry: tuple[str, str]) -> tuple[str, int, str]:
 
 
 def _texts(entries: list[tuple[str, str]]) -> tuple[str, str]:
+    """Return the resource names and the node names as two space-separated lists. An empty list is a single space."""
     ordered = sorted(entries, key=_number)
     return (" ".join(name for name, _ in ordered) or " ", " ".join(node for _, node in ordered if node) or " ")
 
@@ -216,7 +226,7 @@ def _make_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
     if rsc.next_role is not Role.STOPPED and task in ("start", "promote"):
         start = find_action(rsc, None, "start", None)
         if rsc.assigned is None or start is not None and not start.flags & RUNNABLE:
-            return  # it will not be there to be told
+            return  # The instance will not be running, so it cannot be notified.
         if task != "start" or start is None or start.flags & OPTIONAL:
             _notify(ws, rsc, rsc.assigned, notifier.pre, notifier.pre_done, notifier)
         _notify_post(ws, rsc, rsc.assigned, notifier)
@@ -230,6 +240,7 @@ def _notify(
     done: Action | None,
     notifier: Notifier,
 ) -> Action | None:
+    """Create the notify action of one instance on a node, ordered between the pseudo-actions `cause` and `done`."""
     if cause is None or done is None or node is None or not node.online or not cause.flags & RUNNABLE:
         return None
     key = notify_key(rsc.id, cause.meta["notify_type"], cause.meta["notify_operation"])
@@ -242,6 +253,7 @@ def _notify(
 
 
 def _notify_post(ws: WorkingSet, rsc: Resource, node: Node, notifier: Notifier) -> None:
+    """Create an instance's post notification, and order its recurring monitors after all post notifications."""
     action = _notify(ws, rsc, node, notifier.post, notifier.post_done, notifier)
     if action is not None:
         action.synapse_priority = INFINITY
@@ -253,7 +265,7 @@ def _notify_post(ws: WorkingSet, rsc: Resource, node: Node, notifier: Notifier) 
 
 
 def order_after_fencing(ws: WorkingSet, stop: Action, rsc: Resource, fencing: Action) -> None:
-    """A stop that fencing implies is told to the others after the fencing."""
+    """Notify the other instances, after the fencing, of a stop that the fencing implies."""
     notifier = _notifier(ws, rsc, "stop", None, fencing)
     if notifier is None:
         return

@@ -1,4 +1,8 @@
-"""Changed definitions: what runs with other parameters, another agent or an operation that is gone."""
+"""Schedules restarts, reloads, cancellations and cleanups for resources whose definition has changed.
+
+It compares the operation history with the configuration to find changed parameters, a changed agent, and removed
+operations or resources.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,9 @@ from .recurring import make_cancel
 
 
 def check_history(ws: WorkingSet) -> None:
+    """Compare each available node's operation history with the configuration, and schedule the actions that the
+    differences require.
+    """
     status = ws.cib.find("status")
     if status is None:
         return
@@ -62,7 +69,8 @@ def _check_resource(
     ordered = in_order(entries)
     start, stop = active_span(op.xml for op in ordered)
     expired = {id(op) for op in ws.extra.get("expired_recurring_ops", ())}
-    healthy: set[tuple[str, int]] = set()  # operations that an earlier entry shows at work: no need to do them anew
+    # Operations that an earlier entry shows as working, and that need not be repeated.
+    healthy: set[tuple[str, int]] = set()
     for position, op in enumerate(ordered):
         if start < stop:
             break
@@ -81,7 +89,7 @@ def _check_resource(
 
 
 def deferred_checks(ws: WorkingSet) -> None:
-    """What could not be compared before the containers had their nodes."""
+    """Run the parameter comparisons that had to wait until the containers were assigned to nodes."""
     for rsc, node, op in ws.deferred_checks:
         if op.id.endswith("_last_failure_0"):
             if compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (DigestMatch.RESTART, DigestMatch.ALL):
@@ -97,8 +105,10 @@ def _agent_changed(
     agent: tuple[str | None, ...],
     active: bool,
 ) -> bool:
-    """Whether a resource's agent has changed; if so, an active resource is restarted. `agent` is class, provider and type in the
-    history."""
+    """Return whether the resource's agent has changed, and if so restart the resource if it is active.
+
+    `agent` is the class, provider and type recorded in the history.
+    """
     if agent == (rsc.agent_class or None, rsc.agent_provider or None, rsc.agent_type or None):
         return False
     trigger_unfencing(ws, rsc, node, "Device definition changed")
@@ -117,6 +127,9 @@ def _cancel(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, reason: st
 
 
 def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: bool) -> bool:
+    """Return whether an operation's definition has changed, and if so schedule its cancellation, a repeat, a reload or
+    a restart.
+    """
     if op.interval_ms:
         if find_config(rsc, op.task, op.interval_ms) is None:
             if ws.cancel_removed_actions:
@@ -124,7 +137,7 @@ def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: 
             return True
     change = DigestMatch.RESTART if expired else compare(ws, rsc, node, op.xml, op.task, op.interval_ms)
     if change in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
-        return False  # without a digest nothing is known to have changed
+        return False  # Without a digest, no change can be detected.
     if change is DigestMatch.RESTART:
         _force(ws, rsc, node, op)
         return True
@@ -140,8 +153,9 @@ def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: 
 
 
 def _force(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> None:
-    """Do it again: a start is needed, hence a stop before it, whatever was done with it last; a recurring operation is merely started
-    anew."""
+    """Restart a recurring operation. For any other operation, require a start of the resource, which implies a stop
+    before it.
+    """
     task = op.task if op.interval_ms else "start"
     action = new_action(ws, rsc, op_key(rsc.id, task, op.interval_ms), task, None, False)
     action.reason = "resource definition change"
@@ -171,7 +185,7 @@ def clear_removed_fail_counts(ws: WorkingSet) -> None:
                 add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, "stop"), None, ORDERED)
 
 
-# Forgetting: history entries of removed resources.
+# Cleanup of the history entries of removed resources.
 
 
 def schedule_cleanup(ws: WorkingSet, rsc: Resource, node: Node, optional: bool) -> None:

@@ -1,4 +1,6 @@
-"""Primitives: from the present role and node to the wanted ones, step by step, or by live migration."""
+"""Creates the actions that take a primitive from its current role and node to the assigned ones, role by role or by
+live migration.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ from . import fencing, recurring, under_way
 from .parameter_changes import schedule_cleanup
 
 U, S, A, N, P = Role.UNKNOWN, Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
-# the next role on the way: NEXT[current][target]
+# The next role on the way to a target role: NEXT[current][target].
 NEXT = (
     (U, S, S, S, S),
     (S, S, A, N, N),
@@ -37,7 +39,7 @@ NEXT = (
 
 
 def _step(ws: WorkingSet, rsc: Resource, role: Role, following: Role, node: Node | None, optional: bool) -> None:
-    """Schedule what leads from one role to the neighbouring one."""
+    """Schedule the action that leads from `role` to the adjacent role `next_role`."""
     if role is following:
         return
     if following is Role.STOPPED:
@@ -54,6 +56,7 @@ def _step(ws: WorkingSet, rsc: Resource, role: Role, following: Role, node: Node
 
 
 def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
+    """Create the stop, start, promote, demote, migration and recurring actions of a primitive."""
     if rsc.next_role is Role.UNKNOWN:
         set_next_role(rsc, Role.STOPPED if rsc.assigned is None else Role.STARTED, "default")
     current, active, clean = active_node(rsc)
@@ -96,7 +99,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         rsc.stop_unexpected = False
     need_stop |= under_way.is_ending(ws, rsc, "stop")
     if rsc.start_pending:
-        # where it will be: a start that is under way elsewhere is not waited for
+        # On the assigned node: a start that is in flight elsewhere is not waited for.
         start_action(ws, rsc, rsc.assigned, True).flags |= ALWAYS_IN_GRAPH
     if moving:
         pass
@@ -124,7 +127,9 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: bool, need_promote: bool) -> None:
-    """Down to a stop and back to the present role: optional unless needed."""
+    """Schedule a stop and the way back to the current role. The actions are optional unless `need_stop` or
+    `need_promote` is set.
+    """
     role = rsc.role
     rsc.restarting = True
     while role is not Role.STOPPED:
@@ -141,7 +146,9 @@ def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: boo
 
 
 def _expected_here(rsc: Resource, node: Node | None) -> bool:
-    """multiple-active=stop_unexpected leaves the instance on the right node alone."""
+    """Return whether multiple-active=stop_unexpected leaves the instance on this node alone, because it is the assigned
+    node.
+    """
     return (
         rsc.stop_unexpected
         and rsc.next_role > Role.STOPPED
@@ -185,7 +192,10 @@ def _start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> 
 
 
 def _runs_on(ws: WorkingSet, rsc: Resource, node: Node | None, action: Action) -> None:
-    """The node is away and its services run on: what stands on them needs no start that nobody could carry out."""
+    """Make the action a pseudo-action if the node is offline and the service keeps running there.
+
+    Dependent resources then do not wait for a start that cannot be executed.
+    """
     if node is not None and runs_on(ws, rsc, node):
         action.flags |= PSEUDO | RUNNABLE
 
@@ -208,7 +218,7 @@ def _demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
             demote_action(ws, rsc, current, optional)
 
 
-# Live migration: stop and start give way to migrate_to and migrate_from.
+# Live migration: migrate_to and migrate_from replace stop and start.
 
 
 def _can_migrate(ws: WorkingSet, rsc: Resource, current: Node) -> bool:
@@ -218,7 +228,7 @@ def _can_migrate(ws: WorkingSet, rsc: Resource, current: Node) -> bool:
 
 
 def _abort_dangling(ws: WorkingSet, rsc: Resource, node: Node) -> None:
-    """A migration that completed leaves its source to be stopped; that stop starts nothing."""
+    """Schedule the stop that a completed migration still needs on its source. That stop implies no start."""
     stop = stop_action(ws, rsc, node, False)
     stop.flags |= MIGRATION_ABORT
     if ws.remove_after_stop:

@@ -1,4 +1,7 @@
-"""What waits for probes."""
+"""Orders actions after probes, so that nothing is stopped or restarted because of a state that is not known yet.
+
+Some orderings only apply in a quorate cluster. A CIB that Pacemaker wrote gets Pacemaker's orderings.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +35,11 @@ def order_probes(ws: WorkingSet) -> None:
 
 
 def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
-    """Order the probe of a refreshed resource before the stops of what needs it there, whether the probe has begun or not. After a refresh
-    nothing is known of a resource, though it runs."""
+    """Order the probe of a refreshed resource before the stops of its dependents, whether the probe has begun or not.
+
+    After a refresh the resource's state is unknown, although it is running. `refreshed` holds (node index, history
+    name) pairs.
+    """
     probes = [
         action
         for action in ws.actions
@@ -45,7 +51,8 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
     ]
     if not probes:
         return
-    needing: dict[int, list[tuple[Resource, bool]]] = {}  # by what they need; whether on other nodes, too
+    # By the index of the resource they need. The flag says whether they need it from other nodes too.
+    needing: dict[int, list[tuple[Resource, bool]]] = {}
     for colocation in ws.colocations:
         if colocation.score > 0:
             needing.setdefault(colocation.primary.index, []).append((colocation.dependent, False))
@@ -68,7 +75,9 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
 
 
 def _all_needing(needing: dict[int, list[tuple[Resource, bool]]], rsc: Resource) -> Iterator[tuple[Resource, bool]]:
-    """The primitives that need it, with those of their groups, and those that need them, each once."""
+    """Yield the primitives that depend on `rsc`, directly or transitively, and the other members of their groups, each
+    once.
+    """
     seen: set[int] = set()
     told: set[tuple[int, bool]] = set()
     work = [rsc]
@@ -93,8 +102,11 @@ def _all_needing(needing: dict[int, list[tuple[Resource, bool]]], rsc: Resource)
 
 
 def _before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> None:
-    """But not where the probe waits for a new connection to its node: the old one ends only after the stops, so all would wait for ever.
-    Files of Pacemaker's clusters keep this order, as there."""
+    """Order a probe before the given stops, except those that it has to wait for.
+
+    A probe may wait for a new connection to its node, and the old connection only ends after the stops, so ordering
+    them would deadlock. For a CIB from Pacemaker the ordering is kept, as Pacemaker does.
+    """
     if is_ours(ws):
         awaited = _awaited(probe_action)
         stops = [one for stop in stops for one in (stop, *_demotions_before(stop)) if one.id not in awaited]
@@ -103,15 +115,20 @@ def _before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> 
 
 
 def _demotions_before(stop: Action) -> list[Action]:
-    """The demotions of what is promoted where it is to be stopped. It would be demoted at once, and promoted again when the probe has found
-    all well."""
+    """Return the demotions that precede a stop on the same node.
+
+    Unless they wait for the probe too, the instance is demoted at once and promoted again when the probe finds nothing
+    wrong.
+    """
     if stop.rsc is None or stop.task != "stop" or not stop.rsc.top.promotable:
         return []
     return [one for one in find_actions(stop.rsc, op_key(stop.rsc.id, "demote"), stop.node) if not one.flags & PSEUDO]
 
 
 def _awaited(probe_action: Action) -> set[int]:
-    """What ends before the connection to the probe's node begins anew, if it does."""
+    """Return the ids of the actions that must complete before the connection to the probe's node is restarted, if it
+    is.
+    """
     connection = probe_action.node.remote_resource if probe_action.node is not None else None
     holders = [
         each for each in (connection, connection.container if connection is not None else None) if each is not None
@@ -133,6 +150,9 @@ def _name_in_histories(rsc: Resource) -> str:
 
 
 def _probes_before_what_stops_imply(ws: WorkingSet) -> None:
+    """For each ordering "stop A, then X", also order the probes of A before X, because a probe may find that A must be
+    stopped.
+    """
     for ordering in ws.orderings:
         if not ordering.flags or ordering.first_rsc is None or ordering.first_rsc is ordering.then_rsc:
             continue
@@ -172,7 +192,9 @@ def _probes_before_what_stops_imply(ws: WorkingSet) -> None:
 
 
 def _comes_before(probe_action: Action, then: Action) -> bool:
-    """A node is probed after its unfencing, and before its own shutdown, not that of another."""
+    """Return whether a probe may be ordered before `then`. It must follow its node's unfencing, and only precedes its
+    own node's shutdown.
+    """
     here = probe_action.node is then.node
     if then.task == "stonith":
         return not here or then.meta.get("stonith_action") != "on"
@@ -180,13 +202,15 @@ def _comes_before(probe_action: Action, then: Action) -> bool:
 
 
 def _restart_orderings(ws: WorkingSet, rsc: Resource) -> None:
+    """Order a resource's probes before the stops of everything that its start would restart."""
     if rsc.children:
         for child in rsc.children:
             _restart_orderings(ws, child)
         return
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return
-    reached: dict[tuple[int, ...], list[Action]] = {}  # probes on all nodes lead to the same
+    # A cache, because the probes on all nodes lead to the same stops.
+    reached: dict[tuple[int, ...], list[Action]] = {}
     promotions = _promotions(ws, rsc)
     for probe_action in find_actions(rsc, op_key(rsc.id, "monitor")):
         starts = [relation.action for relation in probe_action.after] + promotions
@@ -199,8 +223,11 @@ def _restart_orderings(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
-    """What is promoted with the resource: a probe may find that it is promoted already. Pacemaker probes before what the starts imply
-    alone, so a refresh of a promoted database restarts its clients there; its files are planned as it does."""
+    """Return the promote actions of the resource and its parents, because a probe may find that it is promoted already.
+
+    Pacemaker only orders probes before what starts imply, so there a refresh of a promoted database restarts its
+    clients. A CIB from Pacemaker is scheduled the same way.
+    """
     if not rsc.top.promotable or not is_ours(ws):
         return []
     found: list[Action] = []
@@ -212,7 +239,7 @@ def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
 
 
 def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) -> list[Action]:
-    """What must not stop before the probe is done: whatever a required start would imply to restart."""
+    """Return the stops and demotions that a required `start` would imply. They must wait for the probe."""
     found: list[Action] = []
     work = [start]
     while work:

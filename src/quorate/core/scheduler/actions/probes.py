@@ -1,4 +1,4 @@
-"""Probes: finding out where resources are active before anything is started, and ordering the rest after that."""
+"""Schedules probes, which find out where resources are active, and orders starts and promotions after them."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def known_on(rsc: Resource, node: Node) -> bool:
 
 
 def probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Schedule what is needed to know the resource's state on the node. Returns whether anything was."""
+    """Schedule the probes needed to learn the resource's state on the node. Return whether any was scheduled."""
     return METHODS[rsc.kind].probe(ws, rsc, node)
 
 
@@ -51,6 +51,9 @@ def probe_group(ws: WorkingSet, group: Resource, node: Node) -> bool:
 
 
 def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
+    """Probe every instance of a unique clone, or one instance of an anonymous clone. Return whether a probe was
+    scheduled.
+    """
     if clone.exclusive_discovery:
         if node.index not in clone.allowed or clone.discovery.get(node.index) is not Discovery.EXCLUSIVE:
             clone.allowed.pop(node.index, None)
@@ -85,14 +88,16 @@ def _wanted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         return False
     if node.is_remote_or_guest:
         if node.remote_resource is not None and node.remote_resource.removed and is_ours(ws):
-            return False  # it is only emptied. A container that shares its machine's network would find that machine's addresses
+            # The node is only being drained. A container that shares its host's network would find the host's
+            # addresses.
+            return False
         if rsc.is_fencing_device or rsc.is_remote_connection:
             return False
         if node.is_guest and guest_connection_in(rsc) is not None:
             return False
     if rsc.container is not None and not rsc.is_remote_connection and not rsc.is_bundled:
         return False
-    # in a bundle's own node nothing is looked for but what the bundle keeps there, whatever else a rule may let in
+    # A bundle's own node is only probed for the bundle's resource, whatever else a rule may allow there.
     discovery = rsc.discovery.get(node.index, Discovery.NEVER if node.exclusive else Discovery.ALWAYS)
     if rsc.exclusive_discovery or rsc.top.exclusive_discovery:
         if node.index not in rsc.allowed or discovery is not Discovery.EXCLUSIVE:
@@ -105,7 +110,11 @@ def _wanted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def _guest_allows(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """A guest that is down holds nothing; one that will stop is not probed before."""
+    """Return whether a guest node can be probed now. If not, order the resource's start after the guest's probe or stop
+    as needed.
+
+    A stopped guest runs nothing, and a guest that is about to stop is not probed first.
+    """
     assert node.remote_resource is not None
     guest = node.remote_resource.container
     assert guest is not None
@@ -113,7 +122,7 @@ def _guest_allows(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if guest.role is Role.STOPPED:
         if guest.assigned is not None and guest.assigned.index not in guest.known_on:
             order_tasks(ws, guest, "monitor", top, "start", ORDERED)
-        if top.promotable and is_looked_for(ws, node):  # it may be promoted there
+        if top.promotable and is_looked_for(ws, node):  # The resource may be promoted there.
             order_tasks(ws, guest, "monitor", top, "promote", ORDERED)
         return False
     moving = guest.role > Role.STOPPED and guest.assigned is not None and guest.assigned not in guest.running_on
@@ -139,7 +148,7 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if not action.runnable:
         if not _any_running(top):
             flags |= UNRUNNABLE_FIRST_BLOCKS
-        elif top.kind is ResourceVariant.CLONE:  # more of it must not start while that node may hold one
+        elif top.kind is ResourceVariant.CLONE:  # No further instance may start while that node may run one.
             for instance in top.children:
                 if not _any_running(instance):
                     add_ordering(
@@ -153,10 +162,12 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
                         ORDERED | UNRUNNABLE_FIRST_BLOCKS,
                     )
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
-    if top.promotable and is_ours(ws):  # where nothing is to be started, no start stands between the two
+    # If nothing needs starting, no start orders the promotion after the probe.
+    if top.promotable and is_ours(ws):
         blocks = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, blocks)
-    if "reload-agent" in top.actions_by_task:  # changed parameters have made it by now, or nothing will
+    # A parameter change has created the reload by now, if there is one.
+    if "reload-agent" in top.actions_by_task:
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "reload-agent"), None, ORDERED)
     return True
 
@@ -194,7 +205,7 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
             found = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
             if (
                 found is not None and not info.has_our_daemon
-            ):  # our probe calls nobody, and stops may have to wait for it
+            ):  # With quorate's daemon the probe makes no connection, and stops may have to wait for it.
                 add_ordering(
                     ws,
                     replica.container,

@@ -1,4 +1,4 @@
-"""Recurring operations: which ones should run in the new state, and which are cancelled."""
+"""Schedules the recurring operations that should run in a resource's new state, and cancels the others."""
 
 from __future__ import annotations
 
@@ -27,6 +27,8 @@ _NOT_RECURRING = (
 
 
 class _Recurring:
+    """A valid, enabled recurring operation from a resource's configuration."""
+
     __slots__ = ("key", "name", "interval_ms", "role")
 
     def __init__(self, rsc: Resource, name: str, interval_ms: int, role: Role) -> None:
@@ -35,6 +37,7 @@ class _Recurring:
 
 
 def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
+    """Return the resource's enabled recurring operations. Warn about invalid ones and skip them."""
     found: list[_Recurring] = []
     places = [(op.name, op.interval_ms) for op in rsc.configured]
     for op in rsc.configured:
@@ -65,7 +68,7 @@ def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
 
 def create_recurring(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.blocked or rsc.maintenance or not rsc.configured and rsc.role <= rsc.next_role:
-        return  # one that loses its role while it moves is started anew, monitored or not
+        return  # A resource that loses its role while it moves gets a new start, even if it has no operations.
     start: Action | None = None
     node = rsc.assigned
     if node is not None and not node.maintenance and (rsc.next_role is not Role.STOPPED or not rsc.managed):
@@ -82,7 +85,9 @@ def _exact(rsc: Resource, key: str, node: Node | None) -> list[Action]:
 
 
 def make_cancel(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, node: Node) -> Action:
-    """A cancellation: it takes the place of the recurring operation's action, where the history made one."""
+    """Create the cancellation of a recurring operation. It replaces the operation's own action, if the history created
+    one.
+    """
     action = new_action(ws, rsc, op_key(rsc.id, task, interval_ms), "cancel", node, False)
     change_task(action, "cancel")
     action.cancel_task = task
@@ -92,6 +97,7 @@ def make_cancel(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, node
 
 
 def _for_active(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None, op: _Recurring) -> None:
+    """Schedule a recurring operation on the assigned node, or cancel it if it is for another role."""
     assert node is not None
     existing = _exact(rsc, op.key, node)
     optional = bool(existing) and not any(action.flags & RESCHEDULE for action in existing) and start.optional
@@ -100,7 +106,7 @@ def _for_active(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None,
     else:
         mismatch = op.role is not rsc.next_role
     if mismatch:
-        if optional:  # a restart ends it anyway
+        if optional:  # Otherwise a restart cancels it anyway.
             _cancel_running(ws, rsc, node, op)
         return
     action = new_action(ws, rsc, op.key, op.name, node, optional)
@@ -121,7 +127,7 @@ def _for_active(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None,
 
 
 def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring) -> None:
-    """What watches a role that is given up ends before that."""
+    """Cancel the monitor of a role that the resource leaves, before the role changes."""
     action = make_cancel(ws, rsc, op.name, op.interval_ms, node)
     following = None
     if rsc.role is Role.PROMOTED:
@@ -133,7 +139,7 @@ def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring) -
 
 
 def _for_inactive(ws: WorkingSet, rsc: Resource, node: Node | None, op: _Recurring) -> None:
-    """A monitor for the role Stopped runs wherever the resource is not."""
+    """Schedule a monitor with role=Stopped on every node but the assigned one, where it is cancelled."""
     if not rsc.unique:
         return
     for other in ws.ordered_nodes:

@@ -1,4 +1,4 @@
-"""Turns orderings into relations between actions."""
+"""Turns orderings, which name resources and action keys, into relations between concrete actions."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from .updating import RelationUpdater, block_colocation_dependents
 
 
 def apply_orderings(ws: WorkingSet) -> None:
+    """Create the relations for all orderings and probes, and propagate the action flags along them."""
     for ordering in ws.orderings:
         _expand(ws, ordering)
     updater = RelationUpdater(ws)
@@ -22,6 +23,7 @@ def apply_orderings(ws: WorkingSet) -> None:
 
 
 def _actions_by_task(rsc: Resource, key: str) -> list[Action]:
+    """Return the resource's actions with this key, or else those with the same task and interval under its own id."""
     found = find_actions(rsc, key)
     if not found and not is_own_key(key, rsc.id):
         task, interval = split_own_key(key, rsc.id)
@@ -64,6 +66,7 @@ def _expand(ws: WorkingSet, ordering: Ordering) -> None:
 
 
 def _after(ws: WorkingSet, first: Action | None, rsc: Resource, ordering: Ordering) -> None:
+    """Order the `then` actions of an ordering after `first`. Without a `first` action they become unrunnable."""
     flags = ordering.flags
     if ordering.then is not None:
         thens = [ordering.then]

@@ -1,4 +1,6 @@
-"""Connections to remote and guest nodes: what waits for them, and through whom their actions go."""
+"""Orders the actions on remote and guest nodes relative to their connections, and chooses the cluster node that routes
+each one.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +28,10 @@ _LIKE_STOP = ("stop", "migrate_to", "migrate_from")
 
 
 class RemoteState(enum.Enum):
+    """The state of a remote node's connection in this transition."""
+
     ALIVE = 0
-    RESTING = 1  # its host is gone or it is moving: wait until it is up again
+    RESTING = 1  # Its host is lost or it is migrating: actions wait until it is up again.
     UNKNOWN = 2
     FAILED = 3
     STOPPED = 4
@@ -79,7 +83,7 @@ def _then_stop(ws: WorkingSet, first: Action, then: Resource, extra: int) -> Non
 
 
 def order_connection_actions(ws: WorkingSet) -> None:
-    """What happens on remote and guest nodes happens while their connection is up."""
+    """Order the actions on remote and guest nodes so that they run while the connection is up."""
     if not ws.have_remote_nodes:
         return
     for action in reversed(list(ws.actions)):
@@ -157,7 +161,7 @@ _BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
 
 
 def router_node(ws: WorkingSet, action: Action) -> Node | None:
-    """The cluster node that carries an action out for a remote or guest node."""
+    """Return the cluster node that executes an action on behalf of a remote or guest node."""
     node = action.node
     if node is None or not node.is_remote_or_guest or node.remote_resource is None:
         return None
@@ -173,14 +177,14 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
         task = action.meta.get("notify_operation", task)
     is_arriving = (
         rsc.container is None and rsc.partial_target is not None
-    )  # a half migrated connection is used at its target
+    )  # A partially migrated connection is used at its target.
     if task in _BEFORE_MOVE and not is_arriving:
         return began
     return ended
 
 
 def downed_by(ws: WorkingSet, action: Action) -> tuple[str, ...]:
-    """Nodes that are down after a fencing: the target, and the guests on it."""
+    """Return the ids of the nodes that are down after a fencing action: the target and the guests on it."""
     node = action.node
     if node is None or action.meta.get("stonith_action") not in ("off", "reboot"):
         return ()
@@ -197,14 +201,16 @@ def downed_by(ws: WorkingSet, action: Action) -> tuple[str, ...]:
 
 
 def maintenance_action(ws: WorkingSet) -> None:
-    """Remote nodes that enter or leave maintenance are told: one cluster action for all."""
+    """Create a single cluster action that notifies all remote nodes that enter or leave maintenance mode."""
     if any(node.is_remote_or_guest and node.maintenance != node.remote_maintenance for node in ws.ordered_nodes):
         action = cluster_action(ws, "maintenance_nodes", "maintenance_nodes", None, False)
         action.flags |= PSEUDO | RUNNABLE
 
 
 def substitute_address(rsc: Resource, attributes: dict[str, str]) -> None:
-    """The connection into a container without an address of its own goes to the container's host."""
+    """Replace `addr=#uname` in the connection to a container without its own address by the name of the container's
+    host.
+    """
     if rsc.is_remote_connection and attributes.get("addr") == "#uname" and rsc.container is not None:
         host = rsc.container.assigned or current_node(rsc.container)
         if host is not None:

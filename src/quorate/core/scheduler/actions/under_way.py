@@ -1,4 +1,10 @@
-"""The plan for what is under way already (`facts/under_way`): adopted, awaited, or taken as not done yet."""
+"""Fits the operations that are already in flight (`facts/under_way`) into a new transition.
+
+An in-flight operation is "adopted" when an action of the new graph is marked as being that operation; the controller
+then waits for it instead of requesting it again. A start or promotion first counts as done. If the resource stays in
+place, a second scheduler pass "takes it back", which means treating it as not done yet, so that later actions wait for
+it. An operation of an unmanaged resource is "awaited": only that action stays in the graph.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def lasting(ws: WorkingSet) -> frozenset[Place]:
-    """What is being brought to life and stays where it is by this plan."""
+    """Return the in-flight starts and promotions that this transition leaves in place."""
     return frozenset(
         begun.place
         for begun in all_begun(ws)
@@ -35,7 +41,9 @@ def _stays(rsc: Resource, node: Node, task: str) -> bool:
 
 
 def take_back(ws: WorkingSet) -> None:
-    """Take back what is under way, after everything has its place: what lasts is read as it was before it began; what ends is needed."""
+    """After placement, reset each resource with a lasting start or promotion to its earlier role, and require in-flight
+    demotions.
+    """
     places: frozenset[Place] = ws.extra.get("lasting", frozenset())
     for begun in all_begun(ws):
         rsc, node = begun.rsc, begun.node
@@ -53,8 +61,11 @@ def take_back(ws: WorkingSet) -> None:
 
 
 def _await(ws: WorkingSet, rsc: Resource, task: str) -> None:
-    """Note that the end of a task is awaited. That end is an event of each collective that the resource belongs to, and its fellows are
-    told."""
+    """Record that the transition waits for a task to complete.
+
+    Its completion is also an event of each collective that contains the resource, and the sibling instances are
+    notified.
+    """
     awaited: set[tuple[str, str]] = ws.extra.setdefault("awaited", set())
     holder: Resource | None = rsc
     while holder is not None:
@@ -64,11 +75,12 @@ def _await(ws: WorkingSet, rsc: Resource, task: str) -> None:
 
 
 def is_awaited(ws: WorkingSet, rsc: Resource, task: str) -> bool:
-    """Whether this action of an unmanaged resource is under way."""
+    """Return whether this action of an unmanaged resource is in flight."""
     return (rsc.id, task) in ws.extra.get("awaited", ())
 
 
 def _leave(rsc: Resource, node: Node) -> None:
+    """Record that the resource is not running on the node, nor is any parent that has no other member there."""
     rsc.running_on.remove(node)
     node.running.remove(rsc)
     holder = rsc.parent
@@ -80,12 +92,12 @@ def _leave(rsc: Resource, node: Node) -> None:
 
 
 def is_ending(ws: WorkingSet, rsc: Resource, task: str) -> bool:
-    """Whether a stop (a demotion) of the resource is under way where it is."""
+    """Return whether `task` (stop or demote) is in flight on a node where the resource is active."""
     return any(begun.rsc is rsc and begun.op.task == task and begun.node in rsc.running_on for begun in all_begun(ws))
 
 
 def adopt(ws: WorkingSet) -> None:
-    """Once it is known what is needed: the actions that are under way already."""
+    """Record which actions of the transition are already in flight. This runs once the required actions are known."""
     adopted: dict[int, str] = ws.extra.setdefault("adopted", {})
     for begun in all_begun(ws):
         action = _again(begun)
@@ -97,8 +109,11 @@ def adopt(ws: WorkingSet) -> None:
 
 
 def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]) -> None:
-    """An agent may choose the next instances in the middle of its own promotion, as Galera's does. They look for one that is promoted,
-    and give up where there is none."""
+    """Order new promotions after those in flight.
+
+    An agent may choose the next instances during its own promotion, as Galera's does. Those look for a promoted
+    instance, and give up if there is none.
+    """
     for first in promotions:
         for then in promotions:
             if first.id in adopted and then.id not in adopted:
@@ -106,10 +121,10 @@ def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]
 
 
 def _again(begun: Begun) -> Action | None:
-    """The plan's own action that is this operation."""
+    """Return the transition's action that corresponds to an in-flight operation, if there is one."""
     rsc, task = begun.rsc, begun.op.task
     if task in UNDOES and not begun.taken_back:
-        return None  # if there is one, it comes after something else
+        return None  # If such an action exists, it is a new one that follows some other action.
     for action in find_actions(rsc, op_key(rsc.id, task), begun.node):
         if action.flags & (OPTIONAL | PSEUDO) or not action.flags & RUNNABLE:
             continue
@@ -120,7 +135,9 @@ def _again(begun: Begun) -> Action | None:
 
 
 def has_begun(ws: WorkingSet, clone: Resource, task: str) -> bool:
-    """Whether each instance that this is to happen to is in the middle of it: it was announced before."""
+    """Return whether the task is in flight on every instance that needs it, in which case the pre notification was
+    already sent.
+    """
     adopted: dict[int, str] = ws.extra.get("adopted", {})
     if not adopted:
         return False
@@ -135,7 +152,7 @@ def _actions(rsc: Resource, task: str) -> list[Action]:
 
 
 def marked(ws: WorkingSet, graph: Graph) -> Graph:
-    """The graph with the keys of what is under way."""
+    """Return the graph with each adopted action marked by the transition key of its in-flight operation."""
     adopted: dict[int, str] = ws.extra.get("adopted", {})
     if not adopted:
         return graph

@@ -1,8 +1,10 @@
-"""What becomes of resources whose agent only fails on a node since its boot (`facts/unseen`): they are ended there once. If that fails,
-too, the agent is asked again now and then: what it needs may have come up since.
+"""Schedules actions for "unseen" resources, whose agent has only failed on a node since it booted (`facts/unseen`).
 
-Nothing waits for these actions, and they wait for nothing: whatever runs elsewhere is in no order with them, and is not told of them.
-What they may free is planned when they have ended (`ENDS_DOUBT`).
+The state of such a resource on that node is in doubt, so it is stopped there once. If the stop fails too, it is probed
+again periodically, because what the agent needs may have come up since.
+
+These actions are not ordered with any others, and instances elsewhere are not notified of them. Whatever they unblock
+is scheduled when they have completed (`ENDS_DOUBT`).
 """
 
 from __future__ import annotations
@@ -17,13 +19,18 @@ from ..working_set import Node, WorkingSet
 from ..working_set.actions import find_actions, op_key
 from ..working_set.terms import OPTIONAL
 
-AGAIN_S = 25  # after its last answer; where nobody misses it, at least three times as long as it took for that
-ASKED_AGAIN = "asked-again"  # meta attribute of such a probe, when it was planned: whatever is planned meanwhile does not wait for it
+# The delay after the last result. If another node provides the service, the delay is also at least three times the last
+# run time.
+AGAIN_S = 25
+# The meta attribute of a repeated probe: the time at which it was scheduled. Later transitions do not wait for such a
+# probe.
+ASKED_AGAIN = "asked-again"
 
 
 def end_unseen(ws: WorkingSet) -> None:
-    """Stop unseen resources, or ask their agent again if the stop has failed. This comes after everything else has its order and its
-    notifications."""
+    """Stop unseen resources, or probe them again if the stop has failed. This runs after all other orderings and
+    notifications are created.
+    """
     for unseen in all_unseen(ws):
         if unseen.is_under_way or unseen.is_resting or not _can_act(unseen.node):
             continue
@@ -39,8 +46,10 @@ def _can_act(node: Node) -> bool:
 
 
 def _asked_at(unseen: Unseen) -> int:
-    """The time at which the agent was asked last, by the DC's clock. That of the node may be wrong, most of all after a boot: it counts for
-    the first time only."""
+    """Return when the agent was last run, by the DC's clock.
+
+    The node's clock may be wrong, especially after a boot, so it is only used the first time.
+    """
     by_dc = max((parse_score_integer(op.xml.get(ASKED_AT) or "0") for op in unseen.operations), default=0)
     return by_dc or unseen.operations[-1].last_change or 0
 
@@ -50,7 +59,8 @@ def _ask_again(ws: WorkingSet, unseen: Unseen) -> None:
     took_s = parse_score_integer(last.xml.get("exec-time") or "0") // 1000
     pause_s = took_s + (max(AGAIN_S, 3 * took_s) if unseen.is_served else AGAIN_S)
     at = _asked_at(unseen) + pause_s
-    if ws.now < at <= ws.now + pause_s:  # else a clock was put back, or a former DC had another one
+    # A later time means that a clock was set back, or that an earlier DC's clock differed.
+    if ws.now < at <= ws.now + pause_s:
         ws.recheck(at)
         return
     rsc, node = unseen.rsc, unseen.node

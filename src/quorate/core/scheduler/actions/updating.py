@@ -1,7 +1,8 @@
-"""What required or unrunnable actions do to their neighbours.
+"""Propagates action flags along ordering relations: a required or unrunnable action changes the actions ordered before
+and after it.
 
-Flags only ever lose (optional, runnable) or are counted anew (actions that need a minimum of runnable predecessors), so
-the work list ends.
+Propagation terminates because flags are only ever cleared (optional, runnable) or recounted (for actions that need a
+minimum number of runnable predecessors).
 """
 
 from __future__ import annotations
@@ -42,12 +43,14 @@ from ..working_set.terms import (
 from .collectives import action_flags, can_interleave, update_interleaved
 
 FIRST_CHANGED, THEN_CHANGED = 1, 2
-_MANY = 40  # relations to one action from which on it is not looked at whole for every change
-_DEPTH = 24  # how far changes of members are followed before their collective's turn ends
+_MANY = 40  # An action with more incoming relations is not fully rechecked on every change.
+_DEPTH = 24  # How deeply member changes are followed at once; deeper ones are queued.
 
 
 def completion_key(key: str, rsc: Resource) -> str:
-    """The key of the action that says that all of a collective's action is done. Other keys stay as they are."""
+    """Return the key of the action that marks the completion of a collective's action. Other keys are returned
+    unchanged.
+    """
     if rsc.kind is ResourceVariant.PRIMITIVE or "notify" in key:
         return key
     _, task, interval = split_key(key)
@@ -62,9 +65,9 @@ def completion_key(key: str, rsc: Resource) -> str:
 
 
 def block_colocation_dependents(ws: WorkingSet, action: Action, updater: RelationUpdater) -> None:
-    """What must be with something that cannot start (or be promoted) does not start (or is not promoted) either.
+    """Block the start or promotion of resources that must be colocated with one that cannot be started or promoted.
 
-    A collective fails its dependents only when none of its instances or members can do it.
+    A collective blocks its dependents only if none of its instances or members can perform the action.
     """
     if action.flags & RUNNABLE or action.rsc is None or action.task not in ("start", "promote"):
         return
@@ -94,23 +97,26 @@ def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: R
 
 
 class RelationUpdater:
-    """Lets relations change their two actions, depth first, until nothing changes any more.
+    """Applies the relations to the flags of their two actions, depth first, until nothing changes.
 
-    What a change reaches is worked off before the next relation is looked at, and the newest relation comes first: the
-    first cause that reaches an action is the one that is told. Where very many relations lead to an action, a change of
-    one end asks only for those that it can move (a collective's flags are those of its members, so relations from
-    collectives are looked at every time).
+    The consequences of a change are processed before the next relation, and the newest relation comes first. The order
+    matters because the first cause that reaches an action is reported as its reason.
+
+    If an action has very many incoming relations, a change of one predecessor only rechecks the relations from that
+    predecessor. Relations from collectives are always rechecked, because a collective's flags derive from its members.
     """
 
     def __init__(self, ws: WorkingSet) -> None:
         self.ws = ws
-        self.moved: list[Action] = []  # members whose collective was asked to change
-        self.blocked: list[Action] = []  # by a colocation, when what waits for them may have been looked at already
+        # Member actions to recheck, after a relation was applied to their collective.
+        self.moved: list[Action] = []
+        # Blocked by a colocation; their successors may have been checked already.
+        self.blocked: list[Action] = []
         self.depth = 0
         self.budget = 200 * (len(ws.actions) + 100)
 
     def push(self, action: Action) -> None:
-        """Have a changed member looked at again, and what follows it."""
+        """Queue a changed member action and its successors for rechecking."""
         self.moved.append(action)
         for after in reversed(action.after):
             self.moved.append(after.action)
@@ -119,11 +125,13 @@ class RelationUpdater:
         for action in actions:
             if action.before or action.flags & MIN_RUNNABLE:
                 self._work(action)
-        for action in self.blocked:  # grows on the way; what waits for them cannot happen either
+        # The list grows during the loop. Successors of these actions are blocked too.
+        for action in self.blocked:
             for after in action.after[::-1]:
                 self._work(after.action)
 
     def _work(self, action: Action) -> None:
+        """Update an action and everything that its changes reach, using an explicit stack instead of recursion."""
         stack = [self._update(action, None)]
         while stack:
             following = next(stack[-1], None)
@@ -134,7 +142,7 @@ class RelationUpdater:
                 stack.append(self._update(*following))
 
     def settle(self, action: Action) -> None:
-        """A member has changed: what that reaches comes before the next member (unless too much is waiting)."""
+        """Propagate a member's change before the next member is handled, or queue it if the nesting is too deep."""
         if self.depth >= _DEPTH:
             self.moved.append(action)
             return
@@ -143,7 +151,11 @@ class RelationUpdater:
         self.depth -= 1
 
     def _update(self, then: Action, origin: Action | None) -> Iterator[tuple[Action, Action | None]]:
-        """Work off the relations that lead to `then` (from `origin` alone, when given); yields what to update next."""
+        """Apply the relations that lead to `then`, and yield the (action, origin) pairs to update next.
+
+        `origin` is the predecessor that changed, if known. With very many relations, the other primitive predecessors
+        are skipped.
+        """
         changed = 0
         last = then.flags
         minimum = bool(then.flags & MIN_RUNNABLE)
@@ -163,7 +175,7 @@ class RelationUpdater:
                 and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
                 and not self.moved
             ):
-                continue  # a plain order changes neither
+                continue  # A plain ordering changes neither action.
             if narrow and first is not origin and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE):
                 continue
             result, first = self._relation(then, relation)
@@ -189,7 +201,9 @@ class RelationUpdater:
                 yield after.action, then
 
     def _relation(self, then: Action, relation: Relation) -> tuple[int, Action]:
-        """(what changed, the first action as it counts for the relation)"""
+        """Apply one relation. Return the change bits and the effective first action, which for a collective is its
+        completion action.
+        """
         first = relation.action
         first_node, then_node = first.node, then.node
         if first.rsc is not None and first.rsc.kind is ResourceVariant.GROUP and first.task == "start":
@@ -227,11 +241,12 @@ class RelationUpdater:
         if first is not original:
             if not order(first, then, relation.flags):
                 return 0, first
-            relation.flags = 0  # the whole's end stands for it now
+            relation.flags = 0  # The relation from the collective's completion action replaces this one.
             return THEN_CHANGED, first
         return self._by_flags(first, then, first_flags, then_flags, relation), first
 
     def flags_for(self, action: Action, node: Node | None) -> int:
+        """Return an action's effective flags for a relation with an action on `node`."""
         rsc = action.rsc
         if rsc is None or rsc.kind is ResourceVariant.PRIMITIVE:
             return action.flags
@@ -246,6 +261,7 @@ class RelationUpdater:
         return flags
 
     def _by_flags(self, first: Action, then: Action, first_flags: int, then_flags: int, relation: Relation) -> int:
+        """Apply each rule that the relation's flags select, and return the change bits."""
         changed = 0
         node = then.node
         flags = relation.flags
@@ -313,12 +329,16 @@ class RelationUpdater:
             changed |= THEN_CHANGED
         return changed
 
-    # -- by variant
+    # Applying a relation, by resource variant.
 
     def apply(
         self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
     ) -> int:
-        """Let the relation `kind` work on `first` and `then` on behalf of `rsc`."""
+        """Apply the relation type `kind` to `first` and `then` on behalf of `rsc` and its members, and return the
+        change bits.
+
+        `flags` are the effective flags of `first`. `mask` selects the action flags that may be affected.
+        """
         if rsc.kind is ResourceVariant.PRIMITIVE:
             return self.plain(first, then, flags, mask, kind)
         if rsc.kind is ResourceVariant.GROUP:
@@ -353,7 +373,7 @@ class RelationUpdater:
         return changed
 
     def plain(self, first: Action, then: Action, flags: int, mask: int, kind: int) -> int:
-        """One relation between two actions as they stand."""
+        """Apply one relation to the two actions themselves, ignoring any members."""
         first_before, then_before = first.flags, then.flags
         if kind & ASYMMETRIC:
             _asymmetric(first, then)
@@ -403,8 +423,11 @@ class RelationUpdater:
 
 
 def _lose(action: Action, flag: int, cause: Action) -> None:
-    """Take `flag` from `action` because of `cause`. The first cause from another resource is what the summary tells;
-    only a lost migration is told in place of what was known before."""
+    """Clear `flag` on `action` because of `cause`.
+
+    The first cause from another resource becomes the reason shown in the summary. Only the loss of a migration
+    overwrites an earlier reason.
+    """
     if not action.flags & flag:
         return
     action.flags &= ~flag
@@ -419,7 +442,7 @@ _LOST = {RUNNABLE: "unrunnable", OPTIONAL: "required", MIGRATABLE: "unmigrateabl
 
 
 def _restart(first: Action, then: Action, mask: int) -> None:
-    """A stop is needed when the start after it is (restart), or cannot be (stop)."""
+    """Require a stop if the start after it is required (a restart) or unrunnable (a plain stop)."""
     assert then.rsc is not None
     restart = mask & OPTIONAL and not then.flags & OPTIONAL
     hopeless = mask & RUNNABLE and not then.flags & RUNNABLE and then.rsc.managed and first.rsc is then.rsc
@@ -434,7 +457,7 @@ def _restart(first: Action, then: Action, mask: int) -> None:
 
 
 def _asymmetric(first: Action, then: Action) -> None:
-    """Something that cannot happen keeps what comes after from happening, unless that has happened already."""
+    """Make `then` unrunnable if `first` is, unless the resource is already in the state that `then` leads to."""
     rsc = then.rsc
     if rsc is None or first.flags & RUNNABLE:
         return

@@ -1,1 +1,3 @@
-"""What limits places and order: the constraints, and what resources imply by themselves."""
+"""The scheduler stage that collects the constraints on placement and order: the configured ones, and those that
+resources imply.
+"""

@@ -1,4 +1,8 @@
-"""Colocation constraints, and who is colocated with whom."""
+"""Unpacks colocation constraints, and lists the colocations that apply to a resource.
+
+As in Pacemaker, "this with" colocations have the resource as their dependent, and "with this" colocations have it as
+their primary.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def _rank(rsc: Resource) -> tuple[int, int, int, str]:
-    """What is colocated with one resource counts in this order."""
+    """Return the sort key that determines in which order a resource's colocations are applied."""
     return (-rsc.priority, -int(rsc.kind), 0 if rsc.kind is ResourceVariant.CLONE and rsc.promotable else 1, rsc.id)
 
 
@@ -70,7 +74,9 @@ def add_colocation(
 
 
 def _keep_apart(ws: WorkingSet, first: Resource, first_role: Role, then: Resource, then_role: Role) -> None:
-    """What must never share a node leaves it before the other comes."""
+    """Order `first` to leave a node, or its role there, before `then` takes its own, because the two must never share a
+    node.
+    """
     leaving = ["demote"] if first_role is Role.PROMOTED else ["stop"]
     if first_role is Role.UNPROMOTED:
         leaving.append("promote")
@@ -166,7 +172,7 @@ def _within_set(ws: WorkingSet, members: etree._Element, element: etree._Element
             dependent, primary = (rsc, previous) if ordering == "group" else (previous, rsc)
             add_colocation(ws, place, dependent, primary, local, role, role, None, _influence(element, rsc), True)
     else:
-        # anti-colocated with every earlier one
+        # Each member is anti-colocated with every earlier one.
         for position, rsc in enumerate(resources):
             for other in resources[:position]:
                 add_colocation(ws, place, rsc, other, local, role, role, None, _influence(element, rsc), True)
@@ -179,7 +185,7 @@ def _between_sets(
     element: etree._Element,
     score: int,
 ) -> None:
-    """The first listed set depends on the second."""
+    """Colocate two adjacent resource sets. The first one is the dependent."""
     place = element.get("id") or ""
     dependents = set_resources(ws, first, element)
     primaries = set_resources(ws, second, element)
@@ -208,7 +214,7 @@ def _between_sets(
 
 
 def this_with(rsc: Resource) -> list[Colocation]:
-    """Every constraint by which `rsc` depends on another, its collectives' included, most important first."""
+    """Return the colocations in which `rsc` is the dependent, including those of its collectives, most important first."""
     if rsc.this_with_cache is None or _changes_with_roles(rsc):
         found: list[Colocation] = []
         _gather_this_with(rsc, rsc, found)
@@ -217,6 +223,7 @@ def this_with(rsc: Resource) -> list[Colocation]:
 
 
 def with_this(rsc: Resource) -> list[Colocation]:
+    """Return the colocations in which `rsc` is the primary, including those of its collectives, most important first."""
     if rsc.with_this_cache is None or _changes_with_roles(rsc):
         found: list[Colocation] = []
         _gather_with_this(rsc, rsc, found)
@@ -225,7 +232,9 @@ def with_this(rsc: Resource) -> list[Colocation]:
 
 
 def _changes_with_roles(rsc: Resource) -> bool:
-    """What runs in a bundle takes over the bundle's colocations when roles are chosen."""
+    """Return whether the colocations change during scheduling: a bundled resource inherits the bundle's when roles are
+    chosen.
+    """
     return rsc.top.promotable and rsc.is_bundled
 
 
@@ -288,7 +297,7 @@ def _gather_with_this(rsc: Resource, origin: Resource, found: list[Colocation]) 
 
 
 def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
-    """Whether the dependent's wishes count for the primary's place."""
+    """Return whether the dependent's location preferences affect the placement of the primary."""
     subject = constraint.primary if rsc is None else rsc
     if (
         constraint.dependent.is_remote_connection
@@ -302,7 +311,10 @@ def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
 
 
 def _speaks_for(bundle: Resource, origin: Resource) -> bool:
-    """The bundle's colocations are its containers'; what runs inside has them once roles are chosen."""
+    """Return whether a bundle's colocations apply to `origin`.
+
+    They always apply to its containers, and to the resource inside once roles are chosen.
+    """
     if origin is bundle or replica_with_container(origin) is not None:
         return True
     clone = bundle.bundle.child if bundle.bundle is not None else None

@@ -1,9 +1,11 @@
-"""Two nodes without any defence: what is not started until the operator accepts that it may run twice.
+"""Decides which resources are not started in a two-node cluster without split-brain protection (a "defence").
 
-`two-nodes-without-defence=refused` stands in the configuration where nothing keeps two nodes apart (`core/manager/upkeep`). Decided
-here: what is defended all the same, because the operator put a lock before it. `ocf:quorate:lock` runs on one node at a time,
-whatever the nodes see of each other; so does what is mandatorily ordered after it and colocated with it, the later members of its
-group, and what depends in this way on one of them. All else that runs on one node at a time is refused (`new_actions`).
+`core/manager/upkeep` sets `two-nodes-without-defence=refused` when there is neither fencing nor an arbiter. Until the
+operator accepts the risk of running twice, resources that must run on only one node are refused (`new_actions`).
+
+Resources behind a lock are exempt. `ocf:quorate:lock` runs on one node at a time, whether or not the nodes can see each
+other. So does a resource that is mandatorily ordered after it and colocated with it, the later members of its group,
+and anything that depends on one of those in the same way.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ _MANDATORY = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 
 
 def note_refused(ws: WorkingSet) -> None:
-    """Fills `ws.refused`, once the constraints are known."""
+    """Fill `ws.refused`. The constraints must have been unpacked."""
     if ws.undefended:
         locked = _locked(ws)
         ws.refused = {
@@ -33,12 +35,13 @@ def note_refused(ws: WorkingSet) -> None:
 
 
 def _is_exclusive(rsc: Resource) -> bool:
-    """Whether a resource must not run twice. For a promotable clone that holds of the promotion."""
+    """Return whether a resource must not run twice. For a promotable clone, this applies to the promoted role."""
     clone = rsc.enclosing_clone
     return not rsc.is_fencing_device and (clone is None or clone.unique or clone.promotable)
 
 
 def _locked(ws: WorkingSet) -> set[int]:
+    """Return the indexes of the resources that a lock resource protects."""
     ordered = {
         (ordering.first_rsc.index, ordering.then_rsc.index)
         for ordering in ws.orderings
@@ -65,5 +68,5 @@ def _locked(ws: WorkingSet) -> set[int]:
         if group is not None and group.kind is ResourceVariant.GROUP and is_ordered(group) and is_colocated(group):
             waiting += dependents.get(
                 group.index, ()
-            )  # the group is complete only once this member runs, and is where it is
+            )  # The group is only started once this member runs, and it runs on the same node.
     return found

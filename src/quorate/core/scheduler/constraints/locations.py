@@ -1,4 +1,4 @@
-"""Location constraints, and the health of nodes as one more."""
+"""Unpacks location constraints, and turns node health into additional location constraints."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
 
 
 def unpack_trials(ws: WorkingSet) -> None:
-    """Services that an update tries on a patched node prefer it."""
+    """Add a preference for a patched node to each service that a rolling update tests there."""
     for name, node in update_marks.preferred(ws.cib):
         rsc = find_resource(ws, name)
         if rsc is not None and node in ws.node_by_name:
@@ -96,6 +96,7 @@ def unpack_single(
     match: Match | None,
     set_score: str | None = None,
 ) -> None:
+    """Add the locations that one `rsc_location` element gives to one resource, by node and score or by rules."""
     place = element.get("id") or ""
     discovery = _discovery(ws, element)
     node_name = element.get("node")
@@ -125,7 +126,7 @@ def unpack_single(
 
 def _role(ws: WorkingSet, text: str | None, place: str) -> Role:
     role = constraint_role(ws, text, place)
-    # an instance is unpromoted before it is promoted: what holds for that role holds for all
+    # An instance is unpromoted before it is promoted, so a location for that role applies to all roles.
     return Role.UNKNOWN if role in (Role.STARTED, Role.UNPROMOTED) else role
 
 
@@ -153,7 +154,7 @@ def _rule_location(
             resource_type=rsc.agent_type or None,
         )
         holds = evaluate_rule(rule, given)
-        if given.problems:  # a condition that cannot be read does not hold, as in Pacemaker: a ban then bans nobody
+        if given.problems:  # An invalid condition is false, as in Pacemaker, so a ban with one bans no node.
             if node is ws.nodes[0]:
                 code = "warnings.location-rule-met" if holds else "warnings.location-rule-not-met"
                 problems = tuple(given.problems)
@@ -181,7 +182,7 @@ def add_location(ws: WorkingSet, place: str, rsc: Resource, discovery: Discovery
 
 
 def apply_health(ws: WorkingSet) -> None:
-    """Health is a location of every resource."""
+    """Add each node's health score as a location constraint of every resource."""
     strategy = ws.options.node_health_strategy
     if strategy == "none":
         return

@@ -1,7 +1,7 @@
-"""Mistakes between constraints: orders and colocations that lead back to where they began, and pairs that contradict.
+"""Warns about ordering loops, colocation loops and contradictory colocations.
 
-Nothing is decided here. Actions in a loop wait for one another for ever, so a loop of orders never starts anything wrongly;
-people should still be told why nothing happens.
+This module does not affect the transition. Actions in a loop wait for each other forever, so an ordering loop never
+starts anything wrongly, but the operator should learn why nothing happens.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from ..working_set import WorkingSet
 from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
 _FORWARD = ("_start_0", "_promote_0")
-Edge = tuple[str, str, str]  # from, to, constraint
+Edge = tuple[str, str, str]  # (from, to, constraint id)
 
 
 def check_loops(ws: WorkingSet) -> None:
@@ -76,7 +76,7 @@ def _plain(end: str) -> str:
 
 
 def in_loops(edges: Iterable[Edge]) -> list[Edge]:
-    """The edges that are in a loop or lead from one loop to another: what is left when loose ends are taken off."""
+    """Return the edges that are in a loop or lead from one loop to another, by repeatedly removing dead ends."""
     left = list(dict.fromkeys(edges))
     while True:
         sources, targets = {edge[0] for edge in left}, {edge[1] for edge in left}

@@ -1,4 +1,6 @@
-"""New actions of resources: with what the configuration says of them, and blocked where node or quorum do not allow them."""
+"""Creates resource actions with their configured settings, and marks them unrunnable if the node or quorum does not
+allow them.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ from ..working_set.terms import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 
 
 def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | None, optional: bool) -> Action:
-    """The resource's action with that key on that node: an existing one is updated, else it is made."""
+    """Return the resource's action with this key on this node. An existing action is updated; otherwise one is created."""
     candidates = rsc.action_by_key.get(key)
     action = made_already(candidates, node) if candidates else None
     if action is None:
@@ -37,7 +39,8 @@ def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | 
         and not action.flags & PSEUDO
         and ("interval" not in action.meta and (rsc.id, task) not in ws.extra.get("awaited", ()))
     ):
-        action.flags |= OPTIONAL  # what is not managed is at most monitored, and awaited if it is under way
+        # An unmanaged resource is only monitored, and waited for if an action is in flight.
+        action.flags |= OPTIONAL
     elif not optional:
         action.flags &= ~OPTIONAL
     _update_runnable(ws, action, rsc)
@@ -53,16 +56,19 @@ def pseudo_action(ws: WorkingSet, rsc: Resource, task: str, optional: bool, runn
 
 
 def required_rights(rsc: Resource, task: str) -> Requires:
-    """What an action needs of the cluster."""
+    """Return what an action requires of the cluster: nothing, quorum, fencing or unfencing."""
     if task not in ("start", "promote"):
         return Requires.NOTHING
     return rsc.requires
 
 
 def lower_start_right(ws: WorkingSet, rsc: Resource, task: str) -> str:
-    """Return the right that is enough for this action by the resource's own `requires`, or "" if it needs the usual one.
+    """Return "quorum" or "nothing" if the resource's own `requires` makes that enough for this action, or "" if the
+    usual permission is needed.
 
-    The connection to a remote node always needs the usual one: its former host may still be starting services there."""
+    The connection to a remote node always needs the usual permission, because its former host may still be starting
+    services there.
+    """
     written = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
     return (
         written
@@ -72,7 +78,7 @@ def lower_start_right(ws: WorkingSet, rsc: Resource, task: str) -> str:
 
 
 def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
-    """Whether node and cluster allow a resource's action."""
+    """Set the action's runnable flag according to the state of its node and the cluster."""
     if action.flags & PSEUDO:
         return
     if rsc.index in ws.refused and _begins(action, rsc):
@@ -92,7 +98,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
         action.flags &= ~RUNNABLE
         return
     if required_rights(rsc, action.task) is Requires.NOTHING:
-        action.reason = None  # a cause of before is not the one of what is asked for now
+        action.reason = None  # An earlier reason does not apply to the present request.
         if node.is_guest and not can_fence(ws, node):
             action.flags &= ~RUNNABLE
         else:
@@ -111,7 +117,10 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
 
 
 def _begins(action: Action, rsc: Resource) -> bool:
-    """Whether this makes it run where two nodes that lose sight of each other would both run it; what is here already may go on."""
+    """Return whether the action newly starts or promotes something that two partitioned nodes would both run.
+
+    What is already active may keep running.
+    """
     if action.task == "promote":
         return rsc.role is not Role.PROMOTED
     clone = rsc.enclosing_clone
@@ -119,7 +128,7 @@ def _begins(action: Action, rsc: Resource) -> bool:
 
 
 def effective_quorum_policy(ws: WorkingSet, rsc: Resource) -> QuorumPolicy:
-    """What no-quorum-policy means for one resource now."""
+    """Return the no-quorum-policy that applies to the resource now. With `demote`, also lower its next role."""
     if ws.has_quorum:
         return QuorumPolicy.IGNORE
     if ws.quorum_policy is QuorumPolicy.DEMOTE:

@@ -1,4 +1,4 @@
-"""Ordering constraints, and how everything else adds an order."""
+"""Unpacks ordering constraints, and provides the functions with which the rest of the scheduler adds orderings."""
 
 from __future__ import annotations
 
@@ -54,6 +54,9 @@ def add_ordering(
     flags: int,
     constraint: str | None = None,
 ) -> None:
+    """Record an ordering. Each side is either a concrete action, or a resource and an action key that is resolved
+    later.
+    """
     if first is None and first_rsc is None or then is None and then_rsc is None:
         return
     if first_rsc is None and first is not None:
@@ -77,7 +80,7 @@ def add_ordering(
 
 
 def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
-    """What holds for start and stop holds for the migration that takes their place."""
+    """Apply an ordering of starts or stops to the live migration that replaces them."""
     first, then = ordering.first_rsc, ordering.then_rsc
     assert first is not None and then is not None
     if first is then or is_within(first, then) or is_within(then, first):
@@ -153,7 +156,7 @@ def _symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, set_
 
 
 def _flags(kind: str, first_task: str, symmetry: str) -> int:
-    """The flags of an ordering of this kind. `symmetry` is "asymmetric", "symmetric" or "inverse"."""
+    """Return the relation flags for an ordering of this kind. `symmetry` is "asymmetric", "symmetric" or "inverse"."""
     if kind == OPTIONAL:
         return ORDERED
     if kind == SERIAL:
@@ -183,6 +186,9 @@ def unpack_order(ws: WorkingSet, element: etree._Element) -> None:
 
 
 def _instance_number(ws: WorkingSet, element: etree._Element, side: str, rsc: Resource) -> Resource | None:
+    """Return the clone instance that `first-instance` or `then-instance` selects, `rsc` if there is no such attribute,
+    or None if it is invalid.
+    """
     number = element.get(f"{side}-instance")
     if number is None:
         return rsc
@@ -243,7 +249,7 @@ def _minimum_order(
     kind: str,
     minimum: int,
 ) -> None:
-    """`then` waits until so many instances of the clone are up."""
+    """Make `then` wait until at least `minimum` instances of the clone are up."""
     gate = _gate(ws, f"clone-one-or-more:{place}", first.children, first_task)
     gate.required_runnable_before = minimum
     flags = ORDERED if kind == OPTIONAL else ORDERED | UNRUNNABLE_FIRST_BLOCKS
@@ -251,7 +257,10 @@ def _minimum_order(
 
 
 def _gate(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Action:
-    """A pseudo action that is runnable when enough of the resources can do the task. It is drawn when one of them is."""
+    """Create a pseudo-action that is runnable when enough of the resources can perform the task.
+
+    It is included in the graph when one of their actions is.
+    """
     gate = cluster_action(ws, name, name, None, True)
     gate.flags |= PSEUDO | RUNNABLE | MIN_RUNNABLE
     for rsc in resources:
@@ -300,7 +309,7 @@ def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._E
 
 
 def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
-    """Order within a sequential set."""
+    """Order the members of a sequential or serialized set."""
     flags = _flags(group.kind, group.action, "symmetric" if group.symmetrical else "asymmetric")
     if group.kind == SERIAL and not group.sequential:
         for position, first in enumerate(group.resources):
@@ -331,7 +340,7 @@ def _between(
     kind: str,
     symmetrical: bool,
 ) -> None:
-    """The second set after the first."""
+    """Order the set `after` behind the set `before`, and add the inverse ordering if it is symmetrical."""
     _between_one_way(
         ws, element, before, after, kind, "symmetric" if symmetrical else "asymmetric", before.action, after.action
     )
@@ -362,7 +371,7 @@ def _between_one_way(
                 ws, None, None, gate, rsc, op_key(rsc.id, then_task), None, ORDERED | UNRUNNABLE_FIRST_BLOCKS, place
             )
         return
-    # in a sequential set, the last of the first and the first of the second stand for all
+    # For sequential sets, it is enough to order the last member of the first set before the first member of the second.
     if symmetry == "inverse":
         first_list = [first.resources[0]] if first.sequential and first.resources else first.resources
         then_list = [then.resources[-1]] if then.sequential and then.resources else then.resources

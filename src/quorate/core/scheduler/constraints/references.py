@@ -1,4 +1,6 @@
-"""What all kinds of constraints name alike: resources by id, tag or template, sets of them, and roles."""
+"""Resolves the references that all kinds of constraints share: resources by id, tag or template, resource sets, and
+roles.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
-    """Resource ids behind the name of a resource, tag or template; None when it names nothing."""
+    """Return the resource ids that the name of a resource, tag or template stands for, or None if the name is unknown."""
     if name in ws.resource_by_id and ws.resource_by_id[name].number < 0:
         return [name]
     if name in ws.templates:
@@ -32,7 +34,9 @@ def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
 
 
 def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
-    """A resource as constraints name it: an instance of a clone stands for ... its clone."""
+    """Return the resource that a constraint means by `name`. A clone instance resolves to its clone, and a bundle's
+    part to the bundle.
+    """
     if name is None:
         return None
     rsc = ws.resource_by_id.get(name) or _known_instance(ws, name)
@@ -49,7 +53,7 @@ def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
 
 
 def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
-    """An instance of the anonymous resource that some node's history knows by that name."""
+    """Return the instance of an anonymous clone that some node's history records under this name."""
     first = ws.resource_by_id.get(f"{name}:0")
     clone = first.enclosing_clone if first is not None else None
     if clone is None:
@@ -65,7 +69,9 @@ def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
 
 
 def required_resource(ws: WorkingSet, name: str, kind: str, place: str | None) -> Resource | None:
-    """`find_resource` with a warning where there is none. `kind` and `place` are those of the constraint."""
+    """Return `find_resource(name)`, and warn if there is no such resource. `kind` and `constraint_id` identify the
+    constraint.
+    """
     rsc = find_resource(ws, name)
     if rsc is None:
         ws.warn(
@@ -75,7 +81,9 @@ def required_resource(ws: WorkingSet, name: str, kind: str, place: str | None) -
 
 
 def names_of_side(ws: WorkingSet, element: etree._Element, kind: str, side: str) -> list[str] | None:
-    """The ids of the resources on one side of an order or a colocation; None, with a warning, where it names nothing."""
+    """Return the ids of the resources on one side of an ordering or colocation. Warn and return None if that side names
+    nothing.
+    """
     name, place = element.get(side), element.get("id")
     if name is None:
         ws.warn(
@@ -98,6 +106,9 @@ def resource_sets(ws: WorkingSet, element: etree._Element) -> list[etree._Elemen
 
 
 def set_resources(ws: WorkingSet, members: etree._Element, element: etree._Element) -> list[Resource] | None:
+    """Return the resources of a `resource_set`, with tags and templates expanded. Warn and return None if one is
+    unknown.
+    """
     found: list[Resource] = []
     for reference in members:
         if reference.tag != "resource_ref":

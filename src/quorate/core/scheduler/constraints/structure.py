@@ -1,4 +1,6 @@
-"""Orders and colocations that a resource's own structure implies: one function for each kind."""
+"""Adds the implicit orderings and colocations that follow from a resource's own structure, with one function for each
+resource variant.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,7 @@ from .orders import add_ordering, order_starts, order_stops, order_tasks
 
 
 def internal_constraints(ws: WorkingSet, rsc: Resource) -> None:
-    """Orders and colocations that the resource's own structure implies."""
+    """Add the orderings and colocations that the resource's own structure implies."""
     METHODS[rsc.kind].internal_constraints(ws, rsc)
 
 
@@ -56,7 +58,7 @@ def primitive_constraints(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def remote_nesting_allowed(container: Resource) -> bool:
-    """A bundle's container may run on a remote node, a guest may not."""
+    """Return whether a container may run on a remote node. A bundle's container may; a guest's virtual machine may not."""
     return container.use_container_ip or container.is_bundled
 
 
@@ -88,7 +90,7 @@ def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -
 
 
 def order_restart_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node) -> None:
-    """Stop before unfencing, start after it."""
+    """Order the resource's stop before the node's unfencing, and its start after it."""
     unfence = fence_action(ws, node, "on", True, None)
     add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, None, None, unfence, ORDERED | IF_ON_SAME_NODE)
     add_ordering(
@@ -97,7 +99,7 @@ def order_restart_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node) -> None:
 
 
 def _gate(ws: WorkingSet, node: Node) -> Action:
-    """The moment at which everything that leaves the node has stopped."""
+    """Return the pseudo-action that completes when all resources that leave the node have stopped."""
     key = f"load_stopped_{node.name}"
     action = cluster_action(ws, key, key, None, True)
     action.flags |= PSEUDO | RUNNABLE
@@ -107,6 +109,7 @@ def _gate(ws: WorkingSet, node: Node) -> Action:
 
 
 def create_utilization_constraints(ws: WorkingSet, rsc: Resource) -> None:
+    """Order stops before starts and migrations on each node, so that capacity is freed before it is used."""
     for node in rsc.running_on:
         add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, None, None, _gate(ws, node), IF_ON_SAME_NODE_OR_TARGET)
     for node in ws.ordered_nodes:
@@ -195,7 +198,8 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
         order_stops(ws, clone, instance, THEN_IMPLIES_FIRST_GRAPHED)
         order_tasks(ws, instance, "stop", clone, "stopped", FIRST_IMPLIES_THEN_GRAPHED)
         if clone.clone.ordered:
-            for previous in earlier:  # all of them: one that need not act would hide those before it
+            # All earlier ones: an instance without an action would break a simple chain.
+            for previous in earlier:
                 order_starts(ws, previous, instance, ORDERED)
                 order_stops(ws, instance, previous, ORDERED)
             earlier.append(instance)
@@ -203,7 +207,7 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
         order_promotions(ws, clone)
 
 
-_STAGES = (  # of the clone as a whole: what comes after what
+_STAGES = (  # The (first, then) orderings between the clone's own pseudo-actions.
     ("stopped", "start"),
     ("stopped", "promote"),
     ("demoted", "stop"),

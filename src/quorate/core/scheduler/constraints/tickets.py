@@ -1,4 +1,4 @@
-"""Ticket constraints: what a resource loses with its ticket."""
+"""Unpacks ticket constraints, and applies their loss policy to resources whose ticket is not granted or is in standby."""
 
 from __future__ import annotations
 
@@ -66,7 +66,8 @@ def apply_ticket(ws: WorkingSet, rsc: Resource, constraint: TicketConstraint) ->
         return
     policy = constraint.loss_policy
     if ticket.granted or not rsc.running_on:
-        # nothing is lost: without its ticket it does not start; what needs it for the promotion only may run unpromoted
+        # The ticket was not revoked from a running resource. It does not start, but may run unpromoted if it only needs
+        # the ticket for promotion.
         if constraint.role is not Role.PROMOTED or policy == "stop":
             _ban_all(ws, rsc)
     elif policy == "stop":

@@ -1,1 +1,1 @@
-"""What the CIB says: configuration and status, read into the working set."""
+"""The scheduler stage that unpacks the CIB's configuration and status into the working set."""

@@ -1,4 +1,10 @@
-"""What histories lead to: where a resource counts as active, which nodes are banned, what must be stopped or fenced."""
+"""Applies what the operation histories show: where a resource counts as active, which nodes are banned, and what must
+be stopped or fenced.
+
+`status.py` puts three sets of node indexes into `ws.extra`. "holding" nodes left the cluster while resources were
+running there. "awaited" nodes are holding nodes that may be about to return. "joining" nodes are rejoining the cluster
+right now.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +27,9 @@ def set_active(rsc: Resource) -> None:
 
 
 def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) -> None:
-    """Turn what the entries of one resource on one node said, and the worst demand of their failures, into facts."""
+    """Update the working set from one resource's history on one node. `on_fail` is the most severe recovery that its
+    failures require.
+    """
     active = rsc.role > Role.STOPPED
     if rsc.role is not Role.UNKNOWN:
         holder: Resource | None = rsc
@@ -38,7 +46,7 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
             rsc.fail()
             fence_node(ws, node, reason)
         elif node.index in ws.extra.get("awaited", ()):
-            rsc.leave_alone()  # a device too: any node can use it, wherever it runs
+            rsc.leave_alone()  # This includes fence devices: any node can use one, wherever it runs.
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
@@ -48,7 +56,8 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif node.index in ws.extra.get("holding", ()):
             _await_manager(ws, rsc, node)
     elif active and rsc.managed and node.index in ws.extra.get("joining", ()):
-        rsc.leave_alone()  # it is back in a moment, and nobody makes room for what runs on there
+        # The node is about to rejoin, so the resources that keep running there are not moved.
+        rsc.leave_alone()
     saved = on_fail
     if node.unclean:
         on_fail = OnFail.IGNORE
@@ -64,9 +73,10 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif on_fail is not OnFail.IGNORE:
             rsc.fail()
     elif ":" in rsc.history_id and not rsc.unique and rsc.parent is not None:
-        rsc.history_id = rsc.id  # numbered by an older version
+        rsc.history_id = rsc.id  # An older version numbered the anonymous instances.
     elif (rsc.index, node.index) in ws.extra.get("stops_asked", ()):
-        for position, entry in enumerate(ws.early_actions):  # not running here: its stop is needed only by a start
+        # It is not running here, so the stop is only needed before a start.
+        for position, entry in enumerate(ws.early_actions):
             if entry[0] == "stop" and entry[1] is rsc and entry[2] is node:
                 ws.early_actions[position] = ("may_stop", rsc, node, entry[3])
     if rsc.role is Role.STOPPED and rsc.partial_source is node and rsc.partial_target is not None:
@@ -74,24 +84,24 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
 
 
 def _await_manager(ws: WorkingSet, rsc: Resource, node: Node) -> None:
-    """The node left the cluster while this ran there, and nobody can fence it: it stays where it is."""
+    """Leave the resource where it is, because its node left the cluster while running it and cannot be fenced."""
     rsc.leave_alone()
     ws.warn("held", say("warnings.held", resource=rsc.id, node=node.name), rsc.id)
 
 
 def who_left_with(ws: WorkingSet, rsc: Resource) -> Node | None:
-    """The node that left the cluster while this ran there, or is lost and may come back with it."""
+    """Return the node that left the cluster while running this resource, or that was lost and may return with it."""
     return next((node for node in rsc.running_on if node.index in ws.extra.get("holding", ())), None)
 
 
 def runs_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Whether the node is away and this runs on there, for all that is done now."""
+    """Return whether the node is offline and this transition assumes that the resource keeps running there."""
     is_spared = node.index in ws.extra.get("awaited", ()) or not node.unclean
     return is_spared and node in rsc.running_on and node.index in ws.extra.get("holding", ())
 
 
 def what_frees(node: Node) -> str:
-    """A sentence that says how to free what a node holds that has left the cluster."""
+    """Return a message that explains how to release the resources held by a node that left the cluster."""
     choice = (
         f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
     )
@@ -99,6 +109,7 @@ def what_frees(node: Node) -> str:
 
 
 def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: bool) -> None:
+    """Record the recovery that an on-fail policy requires."""
     if on_fail is OnFail.IGNORE:
         return
     if on_fail is OnFail.DEMOTE:
@@ -145,30 +156,34 @@ def require_stop_of(ws: WorkingSet, rsc: Resource, node: Node) -> None:
 
 
 def adjust(rsc: Resource, node: Node, score: int) -> None:
-    """Add to the score of a node, for the resource and all it contains."""
+    """Add `score` to the node's score for the resource and all its members."""
     for child in rsc.children:
         adjust(child, node, score)
     rsc.allowed[node.index] = add_scores(rsc.allowed.get(node.index, 0), score)
 
 
 def concerned(rsc: Resource) -> Resource:
-    """What an error that no other try will mend concerns: all instances when they cannot be told apart."""
+    """Return the resource that an error affects if no retry can fix it: the whole clone for an anonymous instance,
+    otherwise `rsc` itself.
+    """
     return rsc if rsc.unique else rsc.top
 
 
 def ban(ws: WorkingSet, rsc: Resource, node: Node, why: str) -> None:
-    """The history forbids the node."""
+    """Ban the resource from the node because of its history."""
     adjust(rsc, node, -INFINITY)
     rsc.reasons.append(Reason(Cause.FAILURE, why, node.index, -INFINITY))
 
 
 def ban_everywhere(ws: WorkingSet, rsc: Resource) -> None:
-    """Ban a resource from all nodes: it must not come up again anywhere."""
+    """Ban a resource from all nodes, so that it is not started again anywhere."""
     rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
 
 
 def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False) -> None:
-    """Record that a primitive is active on a node, and what follows for those around it."""
+    """Record that a primitive is active on a node, and update its parents, the node's priority and multiple-active
+    recovery.
+    """
     if node in rsc.running_on:
         return
     rsc.running_on.append(node)
@@ -202,7 +217,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
 
 
 def _is_multiply_active(rsc: Resource) -> bool:
-    """A copy on a node that is lost counts only if the resource waits for fencing."""
+    """Return whether the resource is active on several nodes. A lost node only counts if the resource requires fencing."""
     nodes = rsc.running_on
     if rsc.requires < Requires.FENCING:
         nodes = [node for node in nodes if node.online and not node.unclean]
@@ -225,6 +240,7 @@ def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _count_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+    """Add the resource's priority to that of its node, for priority-fencing-delay."""
     points = rsc.priority
     if not ws.priority_fencing_delay_ms or points == 0:
         return
@@ -237,9 +253,12 @@ def _count_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
 
 
 def note_sought(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+    """Record that a resource that was removed from the configuration must be probed on the node."""
     ws.extra.setdefault("sought", set()).add((rsc.index, node.index))
 
 
 def is_sought(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """Whether this is no longer configured, and the node is to say whether it runs there."""
+    """Return whether the resource is no longer configured and must be probed on the node, because it may still run
+    there.
+    """
     return (rsc.index, node.index) in ws.extra.get("sought", ())

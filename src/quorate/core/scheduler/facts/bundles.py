@@ -1,4 +1,6 @@
-"""Bundles: the resources that the <bundle> element implies (addresses, containers, connections, the clone inside)."""
+"""Unpacks bundles: creates the resources that a <bundle> element implies (IP addresses, containers, remote connections
+and the inner clone).
+"""
 
 from __future__ import annotations
 
@@ -19,10 +21,11 @@ from .resources import most_instances, remote_connection_xml, unpack_resource
 REMOTE_PORT = "3121"
 PACEMAKERS_DAEMON = "/usr/sbin/pacemaker-remoted"
 BUNDLE_NODE_SCORE = 500
-UNAME = "#uname"  # stands for the node that hosts the container
+UNAME = "#uname"  # Stands for the name of the node that hosts the container.
 
 
 def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> bool:
+    """Create the implicit resources of a bundle. Warn and return False if its definition is unusable."""
     container = bundles.runtime_of(element)
     if container is None or not container.get("image"):
         ws.warn("bundle-container", say("warnings.bundle-container", bundle=bundle.id), bundle.id, "error")
@@ -120,7 +123,7 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
         info.replicas.append(replica)
         if info.child is not None and offset < len(children):
             replica.child = children[offset]
-            # what runs inside uses what its container was given: on the host it is the container that needs it
+            # The inner resource uses the container's capacity, so on the host the utilization counts for the container.
             container.utilization, replica.child.utilization = replica.child.utilization, {}
             if at is not None:
                 replica.child.meta["external-ip"] = at
@@ -178,7 +181,7 @@ def _container(
         if mount.get("options"):
             options += f":{mount['options']}"
     node = _node_name(ws, bundle, offset)
-    if info.has_our_daemon:  # Z: with SELinux, this container alone may read it
+    if info.has_our_daemon:  # With SELinux, `Z` lets only this container read the key.
         options += f" -v {bundles.KEYS}/{node}.key:{bundles.KEY_INSIDE}:ro,Z -e {bundles.VARIABLE}={bundles.KEY_INSIDE}"
     for port in info.ports:
         outer, inner = (
@@ -219,7 +222,10 @@ def _container(
 
 
 def _daemon(command: str | None) -> str:
-    """A configuration that comes from Pacemaker may name its daemon, under the present name or the former one."""
+    """Return the container's command: the configured one, or quorate's remote daemon by default.
+
+    A configuration from Pacemaker may name Pacemaker's daemon, by its present or its former name. That is replaced too.
+    """
     is_pacemakers = (command or "").strip().rpartition("/")[2] in ("pacemaker-remoted", "pacemaker_remoted")
     return command if command and not is_pacemakers else bundles.COMMAND
 
@@ -230,6 +236,7 @@ def _node_name(ws: WorkingSet, bundle: Resource, offset: int) -> str:
 
 
 def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: BundleReplica) -> None:
+    """Create the guest node of a replica and the remote connection to it."""
     name = _node_name(ws, bundle, replica.offset)
     xml = remote_connection_xml(
         name, replica.container.id, None, None, None, replica.ip_address or UNAME, info.control_port or REMOTE_PORT
@@ -238,7 +245,7 @@ def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: Bun
     if node is None:
         node = add_node(ws, name, name, NodeKind.REMOTE)
     node.exclusive = True
-    for rsc in ws.all_resources:  # the bundle's own parts stay off it by what the bundle itself may use
+    for rsc in ws.all_resources:  # The bundle's own parts are kept off the node by the bundle's allowed nodes.
         if node.index in rsc.allowed and rsc.top_with_bundle is not bundle:
             rsc.allowed[node.index] = -1_000_000
             rsc.discovery[node.index] = Discovery.NEVER
@@ -265,20 +272,23 @@ def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: Bun
     ws.have_remote_nodes = True
 
 
-# Services inside bundles that cannot run in a cluster of ours: while a member of an older release is there, and with rkt.
-# They load and are shown, and nothing is done with them: the connection into a container is never probed, started or stopped, its node is
-# simply away, and the container is a service like any other.
+# quorate cannot run the service inside a bundle while a member has an older release, or with rkt. Such a service is
+# loaded and shown, but nothing is done with it. The connection into its container is never probed, started or stopped,
+# its guest node is offline, and the container is an ordinary resource.
 
 WHY = "services inside this bundle cannot run"
 
 
 def leads_into_resting(rsc: Resource) -> bool:
-    """Whether it is the connection into a container that has no daemon of ours."""
+    """Return whether the resource is the connection into a container that does not run quorate's remote daemon."""
     info = rsc.parent.bundle if rsc.is_remote_connection and rsc.parent is not None else None
     return info is not None and not info.has_our_daemon
 
 
 def rest(ws: WorkingSet) -> None:
+    """In a quorate cluster, disable the connections into containers without quorate's daemon, and mark their guest
+    nodes offline.
+    """
     if not ws.have_remote_nodes or not is_ours(ws):
         return
     away = {rsc.index for rsc in ws.all_resources if leads_into_resting(rsc)}

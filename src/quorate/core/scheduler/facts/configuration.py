@@ -1,4 +1,6 @@
-"""Unpacks the configuration: cluster options, nodes, tags, and the resources in their order."""
+"""Unpacks the CIB's configuration section (cluster options, nodes, resources and tags), and warns about invalid values
+in it.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +61,7 @@ def _is_connection(primitive: etree._Element) -> bool:
 
 
 def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
-    """Remote and guest nodes exist as soon as a resource leads to them; bundles' nodes come with the bundle."""
+    """Create a node for each remote connection and guest that the resources define. Bundles create their own nodes."""
     for element in resources:
         found: list[etree._Element] = (
             [element]
@@ -110,20 +112,21 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
         if node.is_guest:
             node.attributes["#kind"] = "container"
         elif node.is_remote and node.remote_resource is not None:
-            node.unclean = ws.startup_fencing and ws.fencing_enabled  # until its connection is seen
+            # Until the state of its connection is known.
+            node.unclean = ws.startup_fencing and ws.fencing_enabled
 
 
 def _add_parts(ws: WorkingSet, bundle: Resource) -> None:
-    """What the bundle implies."""
+    """Create the resources that a bundle implies, or drop the bundle if it is invalid."""
     if not unpack_bundle(ws, bundle, bundle.xml):
         forget(ws, bundle)
-    elif ws.symmetric:  # its own nodes are known only now
+    elif ws.symmetric:  # The bundle's own nodes are only known now.
         bundle.allowed = {node.index: node.base_score for node in ws.nodes if not node.exclusive}
         bundle.discovery.clear()
 
 
 def _link_container(ws: WorkingSet, rsc: Resource) -> None:
-    """Tie a guest's connection to the resource that hosts it."""
+    """Link a guest's connection to the resource that hosts it."""
     name = rsc.meta.get("container")
     if name and rsc.container is None and rsc.kind is ResourceVariant.PRIMITIVE:
         container = ws.resource_by_id.get(name)
@@ -133,7 +136,7 @@ def _link_container(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _add_implied(ws: WorkingSet, connection: etree._Element) -> None:
-    """The connection to a guest, which its host's remote-node implies."""
+    """Add the connection to a guest node that a resource's `remote-node` meta attribute implies."""
     implied = unpack_resource(ws, connection, None)
     if implied is None:
         return
@@ -142,8 +145,8 @@ def _add_implied(ws: WorkingSet, connection: etree._Element) -> None:
         node.remote_resource = implied
 
 
-# Values that the grammar lets through and that are none: times and amounts. They are told; what they count as stands elsewhere.
-# Not here: options of the cluster, scores, dates, roles and the like, which are told where they are read.
+# Warnings about times and amounts that the schema accepts but that are invalid. The fallback values are applied
+# elsewhere. Cluster options, scores, dates, roles and the like are not checked here, but where they are read.
 
 _OPERATION_TIMES = {
     "interval": "warnings.interval-counts",
@@ -155,6 +158,7 @@ _TOLD_WHERE_READ = ("target-role", "requires")
 
 
 def check_values(ws: WorkingSet) -> None:
+    """Warn about invalid times, meta attributes, utilization amounts and numbers in rules."""
     for op in ws.cib.iterfind("configuration/resources//op"):
         for name, effect in _OPERATION_TIMES.items():
             text = op.get(name)
@@ -224,7 +228,7 @@ def _is_number(text: str, kind: str | None = "integer") -> bool:
 
 
 def _owner(element: etree._Element) -> str:
-    """The id of the resource or node around it."""
+    """Return the id of the resource or node that contains the element."""
     above = element.getparent()
     while above is not None and above.tag in ("operations", "meta_attributes", "utilization", "op"):
         above = above.getparent()

@@ -1,4 +1,4 @@
-"""Fail counts and last failures, from node attributes; whether they have expired."""
+"""Reads fail counts and last-failure times from node attributes, and decides whether they have expired."""
 
 from __future__ import annotations
 
@@ -12,14 +12,16 @@ from ..working_set import ConfiguredOperation, Node, Operation, Resource, Workin
 
 
 class Count(enum.Flag):
+    """Options for `fail_count`."""
+
     DEFAULT = 0
-    EFFECTIVE = enum.auto()  # zero once expired
-    FILLERS = enum.auto()  # with what runs inside the resource
+    EFFECTIVE = enum.auto()  # An expired count is zero.
+    FILLERS = enum.auto()  # Include the resources that run inside this one.
 
 
 class FailCount(NamedTuple):
     count: int  # type: ignore[assignment]
-    last_failure: int  # wall seconds, 0 when unknown
+    last_failure: int  # Wall-clock seconds, or 0 if unknown.
 
 
 _INSTANCE = lazy_pattern(r":\d+$")
@@ -30,18 +32,20 @@ def strip_instance(name: str) -> str:
 
 
 def fail_name(rsc: Resource) -> str:
+    """Return the name under which the resource's failure attributes are stored."""
     name = rsc.history_id
     return name if rsc.unique else strip_instance(name)
 
 
 class FailTable:
-    """Fail counts and last failures by node, parsed once: {resource name: [(operation or "", value)]}."""
+    """A cache of each node's parsed fail counts and last failures, as {resource name: [(operation or "", value)]}."""
 
     def __init__(self) -> None:
         self.counts: dict[int, dict[str, list[tuple[str, str]]]] = {}
         self.times: dict[int, dict[str, list[tuple[str, str]]]] = {}
 
     def of(self, node: Node) -> tuple[dict[str, list[tuple[str, str]]], dict[str, list[tuple[str, str]]]]:
+        """Return the node's (fail counts, last failures)."""
         found = self.counts.get(node.index)
         if found is None:
             found = {}
@@ -73,9 +77,9 @@ def fail_count(
     flags: Count = Count.EFFECTIVE | Count.FILLERS,
     operation: Operation | None = None,
 ) -> FailCount:
-    """How often `rsc` failed on `node`, and when last."""
+    """Return how often `rsc` failed on `node`, and when it last did."""
     counts, times = fail_table(ws).of(node)
-    # what is in a bundle's container may be reached through another node than the container is on
+    # A resource in a bundle's container may be reached through a node other than the container's host.
     fillers = rsc.fillers if Count.FILLERS in flags and not rsc.is_bundled else ()
     if not counts and not times and not fillers:
         return FailCount(0, 0)
@@ -90,7 +94,7 @@ def fail_count(
             for _, value in entries:
                 last = max(last, parse_score_integer(value))
     if count and rsc.failure_timeout_ms and blocks_on_failure(ws, rsc, node, operation):
-        rsc.failure_timeout_ms = 0  # from then on none of its failures expires
+        rsc.failure_timeout_ms = 0  # From now on, none of its failures expires.
     if count and last and Count.EFFECTIVE in flags and rsc.failure_timeout_ms:
         expires = last + rsc.failure_timeout_ms // 1000 + 1
         if ws.now >= expires:
@@ -105,14 +109,15 @@ def fail_count(
 
 
 def parse_score_integer(text: str) -> int:
-    """The number that the text begins with, 0 when it does not."""
+    """Return the integer at the start of the text, or 0 if there is none."""
     return parse_integer(text) or 0
 
 
 def blocks_on_failure(ws: WorkingSet, rsc: Resource, node: Node, operation: Operation | None = None) -> bool:
-    """A failure of an operation with on-fail=block does not expire: it keeps its fail count until it is cleaned up.
+    """Return whether an operation with on-fail=block has failed. Such a failure does not expire; its fail count stays
+    until a cleanup.
 
-    With `operation`, only that entry is looked at; else all that the node's history has of the resource.
+    With `operation`, only that entry is checked; otherwise the resource's whole history on the node.
     """
     blocking = [op for op in rsc.configured if op.xml.get("on-fail") == "block"]
     if not blocking:
@@ -126,7 +131,7 @@ def blocks_on_failure(ws: WorkingSet, rsc: Resource, node: Node, operation: Oper
 
 
 def _is_failure_of(op: ConfiguredOperation, entry: Operation) -> bool:
-    """Whether a history entry tells of a failure of a configured operation."""
+    """Return whether a history entry records a failure of the configured operation."""
     if entry.task != op.name or entry.interval_ms != op.interval_ms:
         return False
     if entry.id.endswith("_last_failure_0"):

@@ -1,4 +1,6 @@
-"""Records that a node must be fenced: as a fact while the status section is read, and as an action as soon as there are actions."""
+"""Records that a node must be fenced: as node state while the status section is unpacked, and as an action once actions
+can be created.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +14,9 @@ from .options import seconds
 
 
 def can_fence(ws: WorkingSet, node: Node | None) -> bool:
+    """Return whether this partition can fence the node. A guest can be fenced if each of its hosts is online or can be
+    fenced.
+    """
     if node is not None and node.is_guest:
         assert node.remote_resource is not None and node.remote_resource.container is not None
         hosts = node.remote_resource.container.running_on
@@ -20,11 +25,12 @@ def can_fence(ws: WorkingSet, node: Node | None) -> bool:
         return False
     if ws.has_quorum or ws.quorum_policy.value == "ignore":
         return True
-    return node is not None and node.online and not node.is_remote  # the side with quorum may have a remote node by now
+    # The quorate partition may have taken over a remote node by now.
+    return node is not None and node.online and not node.is_remote
 
 
 def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = False) -> None:
-    """Note that a node must be fenced (a guest: that its container must be recovered). The first cause stays."""
+    """Mark a node for fencing; for a guest, mark its container for recovery. The first reason is kept."""
     if node.is_guest:
         assert node.remote_resource is not None
         container = node.remote_resource.container
@@ -48,7 +54,7 @@ def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = 
 
 
 def _is_dangling_guest(node: Node) -> bool:
-    """A guest whose container is no longer configured."""
+    """Return whether the node is a guest whose container is no longer configured."""
     return (
         node.is_remote_or_guest
         and node.remote_resource is not None
@@ -76,7 +82,9 @@ def fence_action(
     reason: Said | None,
     priority_delay: bool = False,
 ) -> Action:
-    """The fencing of a node (or its unfencing, "on"); made once."""
+    """Return the action that fences the node, or unfences it if `operation` is "on". Each such action is created only
+    once.
+    """
     operation = operation or ws.fencing_action
     key = f"stonith-{node.name}-{operation}"
     action = ws.fence_actions.get(key)
@@ -100,8 +108,8 @@ def fence_action(
 
 
 def _priority_delay(ws: WorkingSet, node: Node) -> int:
-    """Seconds of head start for the node that runs what matters more."""
-    if node.is_remote_or_guest or node.online:  # who is online is on our side
+    """Return the delay in seconds for fencing this node. It protects the node that runs the highest-priority resources."""
+    if node.is_remote_or_guest or node.online:  # An online node is in our partition.
         return 0
     members = [other for other in ws.nodes if not other.is_remote_or_guest]
     online = [other for other in members if other.online]

@@ -1,7 +1,13 @@
-"""Reads operation histories: where each resource is active and in which role, what failed, what that demands.
+"""Unpacks operation histories: where each resource is active and in which role, what has failed, and what recovery that
+requires.
 
-Each entry of a resource's history on a node is taken in the order it happened; it moves the role and, when it failed,
-raises the demand (ban, stop, fencing, ...) which `apply_history` then turns into facts of the working set.
+The entries of a resource's history on a node are processed in the order in which they happened. Each one updates the
+role, and a failed one may escalate the on-fail recovery (ban, stop, fencing, ...). `apply_history` then records the
+outcome in the working set.
+
+A resource is "unseen" on a node if its agent has only failed there since the node booted (`unseen.py`). A node is
+"holding" if it left the cluster while resources were running there. `ws.extra["doubted"]` lists resources that may be
+running although their history was cleared, and that await a probe.
 """
 
 from __future__ import annotations
@@ -78,7 +84,9 @@ _PENDING_TEXT = {
 
 
 def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> None:
-    """Every resource's history on `node`."""
+    """Unpack the history of every resource on `node`. Those of unseen resources are deferred to
+    `unpack_unseen_histories`.
+    """
     lrm = state.find("lrm")
     resources = lrm.find("lrm_resources") if lrm is not None else None
     if resources is None:
@@ -107,7 +115,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
 
 
 def unpack_doubts(ws: WorkingSet) -> None:
-    """Read the histories of what was never seen where its agent fails, after all other histories are read."""
+    """Unpack the deferred histories of unseen resources. All other histories must have been unpacked."""
     doubts = ws.extra.pop("doubts", [])
     noted = [unseen.note_unseen(ws, *doubt) for doubt in doubts]
     for doubt, found in zip(doubts, noted, strict=True):
@@ -130,6 +138,7 @@ def _take_in(ws: WorkingSet, node: Node, element: etree._Element, identifier: st
 
 
 def _tie_removed_fillers(ws: WorkingSet) -> None:
+    """Link each removed resource that ran inside a container to that container."""
     for rsc in ws.extra.get("removed_fillers", ()):
         if rsc.container is None:
             container = ws.resource_by_id.get(rsc.meta["container"])
@@ -178,7 +187,7 @@ def _unpack_resource_history(
             and node.index in ws.extra.get("holding", ())
             and all(FIRST not in op.xml.attrib for op in ordered)
         ):
-            set_active(rsc)  # it was being looked for when the node left
+            set_active(rsc)  # It was being probed when the node left.
         apply_history(ws, rsc, node, reader.on_fail)
     target = resource_options.target_role(rsc)
     if target is not None and (rsc.next_role is Role.UNKNOWN or target < rsc.next_role):
@@ -189,7 +198,7 @@ def _unpack_resource_history(
 
 
 def _take_for_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
-    """The node has left, and nobody can ask it any more whether this still runs there."""
+    """Treat the resource as active, because the node has left and can no longer be probed."""
     rsc = find_resource(ws, node, identifier)
     if rsc is not None:
         set_active(rsc)
@@ -198,8 +207,11 @@ def _take_for_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | 
 
 
 def _is_plain_absence(rsc: Resource, op: Operation) -> bool:
-    """A probe that found nothing, as it was expected: nearly every entry of a large cluster is one. What `_Reader` would
-    make of it is known: stopped, and nothing failed."""
+    """Return whether the entry is a probe that found the resource stopped, as expected.
+
+    This is a fast path, because nearly every entry in a large cluster is one. `_HistoryReader` would conclude the same:
+    stopped, and nothing failed.
+    """
     return (
         op.rc == NOT_RUNNING
         and op.expected_rc == NOT_RUNNING
@@ -212,6 +224,7 @@ def _is_plain_absence(rsc: Resource, op: Operation) -> bool:
 
 
 def _note_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Operation]) -> None:
+    """Record the recurring operations that are still running on the node, so that actions are created for them."""
     if not node.online:
         return
     start, stop = active_span(op.xml for op in ordered)
@@ -224,7 +237,7 @@ def _note_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Ope
 
 
 class _Reader:
-    """Takes in one resource's entries on one node, oldest first."""
+    """Processes one resource's history entries on one node, oldest first."""
 
     __slots__ = ("ws", "rsc", "node", "migrations", "last_failure", "on_fail")
 
@@ -235,6 +248,7 @@ class _Reader:
         self.on_fail = OnFail.IGNORE
 
     def read(self, op: Operation) -> None:
+        """Update the resource's role and the required recovery from one entry."""
         ws, rsc, node = self.ws, self.rsc, self.node
         if op.status == PENDING and under_way.is_ours(op):
             self._under_way(op)
@@ -246,14 +260,15 @@ class _Reader:
             or (not 0 <= op.rc <= RC_MAX)
         ):
             return
-        if op.status != EXEC_NOT_INSTALLED:  # also where nothing failed: a fail count may be left from what did
+        # Check successful entries too: a fail count may remain from an earlier failure.
+        if op.status != EXEC_NOT_INSTALLED:
             op.expired = self._expired(op)
         is_masked = not rsc.is_bundled and is_masked_probe(op)
         found = op.rc
         self._remap(op, is_masked)
         if op.expired and is_masked and found != op.expected_rc:
             if rsc.role <= Role.STOPPED:
-                rsc.role = Role.UNKNOWN  # it will be probed again
+                rsc.role = Role.UNKNOWN  # It will be probed again.
             return
         if op.expired and op.expected_rc != op.rc and op.status != PENDING:
             if op.interval_ms == 0:
@@ -274,7 +289,8 @@ class _Reader:
             return
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
         demand = settings.on_fail
-        if op.task == "stop" and op.xml.get(NEVER_BEGUN) == "true":  # no node is fenced for what is not known to run
+        # No node is fenced for a resource that is not known to be running.
+        if op.task == "stop" and op.xml.get(NEVER_BEGUN) == "true":
             if rsc.removed or found == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
                 self._settle(op, op.expected_rc)
                 self._record(op)
@@ -282,7 +298,7 @@ class _Reader:
                 return
             demand = min(demand, OnFail.BLOCK)
         elif is_probe(op) and op.xml.get(NEVER_BEGUN) == "true":
-            demand = OnFail.BLOCK  # its stop has failed before
+            demand = OnFail.BLOCK  # Its stop has failed before.
         if op.status == EXEC_NOT_INSTALLED:
             if demand is OnFail.IGNORE:
                 self.on_fail = OnFail.BAN
@@ -308,6 +324,7 @@ class _Reader:
                 ban(ws, concerned(rsc), target, "fatal-error")
 
     def _under_way(self, op: Operation) -> None:
+        """Handle a pending operation that quorate itself has requested."""
         if under_way.note(self.ws, self.rsc, self.node, op):
             self.on_fail = OnFail.IGNORE
             set_next_role(self.rsc, Role.UNKNOWN, "clear past failures")
@@ -321,9 +338,10 @@ class _Reader:
         self.rsc.failures.append(op)
         self.ws.failures.append(op)
 
-    # -- what a result means
+    # Interpreting a result.
 
     def _remap(self, op: Operation, is_masked: bool) -> None:
+        """Adjust the entry's return code and execution status according to the expected result."""
         rsc = self.rsc
         if op.rc in (DEGRADED, DEGRADED_PROMOTED):
             op.rc = OK if op.rc == DEGRADED else RUNNING_PROMOTED
@@ -380,6 +398,9 @@ class _Reader:
         self.rsc.leave_alone()
 
     def _expired(self, op: Operation) -> bool:
+        """Return whether the entry has expired by failure-timeout. Also schedule the clearing of the fail count if that
+        is due.
+        """
         ws, rsc, node = self.ws, self.rsc, self.node
         expired = False
         last_failure_entry = op.id.endswith("_last_failure_0")
@@ -417,7 +438,7 @@ class _Reader:
         return expired
 
     def _keeps_failure(self, op: Operation) -> bool:
-        """The failed connection to a remote node must not be forgotten before the node was fenced."""
+        """Return whether this is a failed connection to a remote node, which must not expire before the node is fenced."""
         rsc = self.rsc
         if (
             self.ws.fencing_enabled
@@ -440,7 +461,7 @@ class _Reader:
                 failure.last_change is not None and op.last_change is not None and failure.last_change >= op.last_change
             )
         ):
-            return  # that is how it ended
+            return  # The recorded failure is this operation's result.
         if op.task == "start":
             rsc.start_pending = True
             set_active(rsc)
@@ -450,12 +471,15 @@ class _Reader:
         self._show(op)
 
     def _may_have_left(self, op: Operation) -> None:
-        """A migration that nobody can ask about: the resource may have reached its target."""
+        """Require a stop on the target of a pending migration whose source is unclean, because the resource may have
+        arrived there.
+        """
         target = self.ws.node_by_name.get(op.xml.get("migrate_target") or "")
         if op.task == "migrate_to" and self.node.unclean and target is not None:
             require_stop_of(self.ws, self.rsc, target)
 
     def _show(self, op: Operation) -> None:
+        """Record a pending operation for the status display."""
         rsc = self.rsc
         if is_probe(op):
             rsc.is_looked_for |= self.node.online
@@ -465,7 +489,7 @@ class _Reader:
             rsc.pending_node = self.node
 
     def _settle(self, op: Operation, rc: int) -> None:
-        """A result that counts as success moves the role."""
+        """Update the role from a result that counts as a success, and clear the earlier failures that it supersedes."""
         rsc = self.rsc
         clears = False
         if rc == NOT_INSTALLED or (not rsc.is_bundled and is_masked_probe(op)):
@@ -506,7 +530,8 @@ class _Reader:
     def _failed(self, op: Operation, demand: OnFail, role_after: Role) -> None:
         ws, rsc, node = self.ws, self.rsc, self.node
         self.last_failure = op
-        if ws.symmetric or op.rc != NOT_INSTALLED:  # else it is only where it was not to be
+        # Otherwise it is merely not installed on a node where it was not meant to run.
+        if ws.symmetric or op.rc != NOT_INSTALLED:
             self._record(op)
         if self.on_fail < demand:
             self.on_fail = demand

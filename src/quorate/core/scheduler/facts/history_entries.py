@@ -1,4 +1,6 @@
-"""Entries of operation histories (lrm_rsc_op): reading them, the order in which they happened, and the resource that they belong to."""
+"""Parses operation history entries (lrm_rsc_op), sorts them by when they happened, and finds the resource that they
+belong to.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-# agent results
+# Agent exit codes.
 OK, UNKNOWN_ERROR, INVALID_PARAM, UNIMPLEMENTED, PRIVILEGE, NOT_INSTALLED, NOT_CONFIGURED, NOT_RUNNING = range(8)
 RUNNING_PROMOTED, FAILED_PROMOTED = 8, 9
 DEGRADED, DEGRADED_PROMOTED = 190, 191
@@ -30,7 +32,7 @@ RC_MAX = 255
 _RC_UNKNOWN_TEXT = "193"
 _few_valued = functools.lru_cache(256)(
     parse_score_integer
-)  # intervals, results and states: the same in thousands of entries
+)  # Thousands of entries have the same few intervals, results and states.
 # execution states
 (
     DONE,
@@ -50,7 +52,7 @@ PENDING = -1
 
 
 def parse_transition_key(text: str | None) -> tuple[int, int, int, str] | None:
-    """(action id, transition id, target rc, uuid)"""
+    """Return (action id, transition id, target rc, uuid), or None if the key is missing or malformed."""
     if text is None:
         return None
     parts = text.split(":", 3)
@@ -63,7 +65,7 @@ def parse_transition_key(text: str | None) -> tuple[int, int, int, str] | None:
 
 
 def parse_operation(element: etree._Element, node: Node, history_id: str) -> Operation | None:
-    """An lrm_rsc_op as a value; None when it is unusable."""
+    """Return the `Operation` for an lrm_rsc_op element, or None if the element is unusable."""
     get = element.get
     task = get("operation")
     identifier = get("id")
@@ -95,7 +97,7 @@ def is_probe(op: Operation) -> bool:
 
 
 def compare_operations(a: Operation, b: Operation, same_node: bool = True) -> int:
-    """Order in which two results happened."""
+    """Return -1 if `a` happened before `b`, 1 if it happened after, and 0 if the order is unknown."""
     if a.id == b.id and a.node is b.node:
         return 0
     if not same_node and a.last_change is not None and b.last_change is not None:
@@ -143,13 +145,18 @@ _by_call = functools.cmp_to_key(compare_operations)
 
 
 def in_order(operations: list[Operation]) -> list[Operation]:
-    """Sorted by when they happened; of two that happened at once the later entry counts first."""
+    """Return the operations sorted by when they happened. Of two simultaneous ones, the later entry in the list comes
+    first.
+    """
     return operations if len(operations) < 2 else sorted(reversed(operations), key=_by_call)
 
 
 def active_span(ordered: Iterable[etree._Element]) -> tuple[int, int]:
-    """Positions of the entries that say the resource was (re)started and stopped last; -1 when none does. A promotion, or a monitor that
-    found it running, stands for a start that is not recorded."""
+    """Return the positions of the entries in which the resource was last started and last stopped, or -1 where there is
+    none.
+
+    A promotion, or a monitor that found the resource running, stands for a start that is not recorded.
+    """
     start = stop = implied_monitor = implied_clone = -1
     for position, op in enumerate(ordered):
         task = op.get("operation")
@@ -168,18 +175,19 @@ def active_span(ordered: Iterable[etree._Element]) -> tuple[int, int]:
 
 
 def is_masked_probe(op: Operation) -> bool:
-    """Whether a probe says "cannot run here": that is no failure."""
+    """Return whether a probe reports that the resource cannot run on the node, which does not count as a failure."""
     if not is_probe(op):
         return False
     rc = op.xml.get("rc-code")
     return rc in ("2", "5") or op.xml.get("op-status") == "7"
 
 
-# It is that of the resource of its name; for anonymous clones that of an instance; else that of one that is no longer configured.
+# A history belongs to the resource of the same name, or to an instance if that is an anonymous clone. Otherwise it
+# belongs to a resource that is no longer configured.
 
 
 def named(ws: WorkingSet, identifier: str) -> Resource | None:
-    """The primitive of this name; of anonymous instances the first, which stands for all."""
+    """Return the primitive with this name. For an anonymous clone, return the first instance, which stands for all."""
     rsc = ws.resource_by_id.get(identifier)
     if rsc is not None:
         return rsc if rsc.kind is ResourceVariant.PRIMITIVE else None
@@ -191,6 +199,7 @@ def named(ws: WorkingSet, identifier: str) -> Resource | None:
 
 
 def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
+    """Return the configured resource that a node's history of this name belongs to, and set its `history_id`."""
     rsc = named(ws, identifier)
     parent = rsc.top if rsc is not None else None
     if parent is not None and parent.kind is ResourceVariant.CLONE and not parent.unique:
@@ -210,7 +219,7 @@ def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | Non
 
 
 def find_member(instance: Resource, base: str) -> Resource | None:
-    """The primitive in `instance` whose configured id is `base`."""
+    """Return the primitive in `instance` whose configured id is `base`."""
     if instance.kind is ResourceVariant.PRIMITIVE:
         return instance if strip_instance(instance.id) == base else None
     for child in instance.children:
@@ -221,7 +230,7 @@ def find_member(instance: Resource, base: str) -> Resource | None:
 
 
 def _locations(rsc: Resource) -> list[Node]:
-    """Where an instance is active or about to be."""
+    """Return the nodes where an instance is active or about to be."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         found = list(rsc.running_on)
         if rsc.pending_node is not None and rsc.pending_node not in found:
@@ -236,6 +245,9 @@ def _locations(rsc: Resource) -> list[Node]:
 
 
 def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
+    """Return the member of the anonymous clone instance to which the node's history is assigned. Create an instance if
+    none is free.
+    """
     found = _free_instance(ws, node, clone, base)
     if (
         found is not None
@@ -253,7 +265,10 @@ def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) 
 
 
 def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
-    """The member of the instance that is on the node, unless that member is active already; else that of the first inactive instance."""
+    """Return the member of the instance that is on the node, unless that member is already active.
+
+    If no instance is on the node, return the member of the first inactive instance.
+    """
     by_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
     if by_node is not None:
         member = find_member(by_node, base)
@@ -274,7 +289,7 @@ def _is_everywhere(ws: WorkingSet, clone: Resource) -> bool:
 
 
 def removed_resource(ws: WorkingSet, element: etree._Element) -> Resource | None:
-    """A resource that only the history knows."""
+    """Create an orphan: a resource that only exists in the history."""
     primitive = etree.Element("primitive")
     for name in ("id", "class", "provider", "type"):
         value = element.get(name)
@@ -306,14 +321,17 @@ def removed_resource(ws: WorkingSet, element: etree._Element) -> Resource | None
 
 
 def seek_removed(ws: WorkingSet, node: Node, element: etree._Element) -> None:
-    """Have a removed resource looked for on a node where it may run, while nothing else is known. What is configured is probed anyhow; what
-    is not is looked for as what it was."""
+    """Request a probe for a removed resource on a node where it may be running and nothing else is known.
+
+    Configured resources are probed anyway. A removed one is probed with the agent that its history records.
+    """
     rsc = named(ws, str(element.get("id"))) or removed_resource(ws, element)
     if rsc is not None and rsc.removed:
         note_sought(ws, rsc, node)
 
 
 def note_shutdown_lock(ws: WorkingSet, rsc: Resource, node: Node, lock_time: int) -> None:
+    """Lock the resource to the node that was shut down, or record that the lock has expired."""
     expires = lock_time + seconds(ws.shutdown_lock_ms) + 1
     if ws.shutdown_lock_ms > 0 and ws.now >= expires:
         ws.extra.setdefault("expired_locks", []).append((rsc, node))

@@ -1,4 +1,7 @@
-"""Live migrations as histories tell them: seen from both ends, finished, failed or interrupted."""
+"""Interprets live migrations in the operation histories of both nodes: completed, failed or interrupted.
+
+The "departure" is the migrate_to entry on the source, and the "arrival" is the migrate_from entry on the target.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from .history_entries import DONE, NOT_RUNNING, OK, PENDING, RC_UNKNOWN, compare
 
 
 class Migrations:
-    """What an entry of a migration says of one resource, read on `node`."""
+    """Interprets the migration entries in one resource's history on `node`."""
 
     __slots__ = ("ws", "rsc", "node")
 
@@ -27,8 +30,10 @@ class Migrations:
         return found
 
     def _newer_state(self, node_name: str, departure: Operation | None, arrival: Operation | None) -> bool:
-        """Whether that node's history tells something newer than the migration: of its two ends the one on that node counts,
-        since numbers of calls are surer than clocks."""
+        """Return whether that node's history has something newer than the migration.
+
+        The comparison uses the migration's entry on that same node, because call ids are more reliable than clocks.
+        """
         op = arrival or departure
         assert op is not None
         if node_name == op.xml.get("migrate_target") and _arrives(self.ws, self.rsc.history_id, op):
@@ -46,6 +51,7 @@ class Migrations:
         return not any(entry.rc != RC_UNKNOWN for entry in self._history(node_name))
 
     def _acted_after(self, node_name: str, op: Operation) -> bool:
+        """Return whether the node's history has a start, stop or migration that is newer than `op`."""
         same = node_name == op.node.name
         return any(
             entry.task in ("start", "stop", "migrate_to", "migrate_from")
@@ -55,13 +61,15 @@ class Migrations:
         )
 
     def _end(self, node_name: str, task: str, other: str, name: str) -> Operation | None:
-        """The entry of the migration in that node's history, or None."""
+        """Return the entry for `task` in that node's history whose `peer_attribute` is `peer_name`, or None."""
         return next(
             (entry for entry in self._history(node_name) if entry.task == task and entry.xml.get(other) == name), None
         )
 
     def _arrival(self, departure: Operation, source: str, target: str) -> Operation | None:
-        """The target's entry of the same migration. One that is there before the target has spoken is of a former migration."""
+        """Return the target's entry for the same migration. An entry that exists before the target has reported is from
+        an earlier migration.
+        """
         if _arrives(self.ws, self.rsc.history_id, departure):
             return None
         return self._end(target, "migrate_from", "migrate_source", source)
@@ -73,6 +81,9 @@ class Migrations:
         return source, target
 
     def migrated_away(self, op: Operation) -> None:
+        """Handle a successful migrate_to. Depending on the target's history, the migration is dangling, partial or
+        failed.
+        """
         ws, rsc = self.ws, self.rsc
         ends = self._ends(op)
         if ends is None:
@@ -95,7 +106,7 @@ class Migrations:
         online_target = self._online(target)
         pending = arrival is None or parse_score_integer(arrival.xml.get("op-status") or "0") == PENDING
         if pending and online_target is not None and self._unknown_on(target):
-            return  # cleaned up there; the target will be probed
+            return  # The history was cleaned up there, so the target will be probed.
         if online_target is not None and not target_newer:
             add_running(ws, rsc, online_target)
             source_node = self._online(source)
@@ -115,7 +126,7 @@ class Migrations:
         if not self._unknown_on(target) and not self._newer_state(target, op, arrival):
             self._runs_on(target)
         elif not self._acted_after(source, op):
-            self.rsc.dangling.append(self.node)  # the target is known, or will be probed
+            self.rsc.dangling.append(self.node)  # The target's state is known, or will be probed.
 
     def migrate_from_failed(self, op: Operation) -> None:
         ends = self._failed_ends(op)
@@ -127,7 +138,9 @@ class Migrations:
             self._runs_on(source)
 
     def _failed_ends(self, op: Operation) -> tuple[str, str] | None:
-        """Source and target of a migration that failed, which leaves the resource active somewhere."""
+        """Mark the resource as started, because a failed migration leaves it active somewhere. Return the source and
+        the target.
+        """
         ends = self._ends(op)
         if ends is not None:
             self.rsc.role = Role.STARTED
@@ -138,7 +151,10 @@ class Migrations:
         return node if node is not None and (node.online or self._is_connected(node)) else None
 
     def _is_connected(self, node: Node) -> bool:
-        """Whether a remote node or guest is. Its own history is read later, but its connection's stands with the cluster's nodes."""
+        """Return whether a remote or guest node is connected.
+
+        Its own history is unpacked later, but that of its connection is stored with the cluster nodes.
+        """
         connection = node.remote_resource
         if connection is None or node.unpacked:
             return False
@@ -158,8 +174,11 @@ def _succeeded(entry: Operation | None) -> Operation | None:
 
 
 def _arrives(ws: WorkingSet, identifier: str, op: Operation) -> bool:
-    """Whether the log of our own cluster says that the target has not spoken since the source let go: a probe in the midst of the migration
-    found nothing there, and its time and number may be the later ones."""
+    """Return whether quorate's log marks the resource as still arriving: the source has released it, and the target has
+    not reported since.
+
+    A probe during the migration found nothing on the target, and its time and call id may be the later ones.
+    """
     for state in ws.cib.iterfind("status/node_state"):
         if state.get("uname") == op.xml.get("migrate_target"):
             found = (each for each in state.iterfind("lrm/lrm_resources/lrm_resource") if each.get("id") == identifier)
@@ -168,7 +187,7 @@ def _arrives(ws: WorkingSet, identifier: str, op: Operation) -> bool:
 
 
 def _read_ahead(ws: WorkingSet, node_name: str, identifier: str) -> list[Operation]:
-    """Entries of a node whose history is read later."""
+    """Return the resource's entries on a node whose history has not been unpacked yet."""
     cache: dict[tuple[str, str], list[Operation]] = ws.extra.setdefault("read_ahead", {})
     found = cache.get((node_name, identifier))
     if found is not None:

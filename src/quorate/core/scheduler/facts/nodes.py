@@ -1,4 +1,6 @@
-"""The nodes of the configuration: their kind, attributes and site."""
+"""Unpacks the configured nodes with their kind, attributes and site, and tells a quorate cluster from a CIB that
+Pacemaker wrote.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def _node_order(node: Node) -> list[tuple[int, int, str]]:
-    """Names in the order people expect: numbers in them count as numbers."""
+    """Return a key for natural sorting, in which digits in a node name compare as numbers."""
     return [
         (0, whole(part), "") if part.isdecimal() else (1, 0, part) for part in re.findall(r"\d+|\D+", node.name.lower())
     ]
@@ -80,14 +82,17 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
         sets_of(ws, element, "utilization").merge(node.utilization, given, ws)
 
 
-# Where a cluster of ours differs in its connections to guests. Files of Pacemaker's clusters are planned as Pacemaker does.
+# A quorate cluster differs from Pacemaker in its connections to guests. A CIB from Pacemaker is scheduled as Pacemaker
+# would.
 
-OURS = "quorate-"  # how the option dc-version begins
+OURS = "quorate-"  # The prefix of the dc-version option in a quorate cluster.
 
 
 def is_ours(ws: WorkingSet) -> bool:
-    """Whether this is a cluster of ours, not a file of Pacemaker's. Who replaces the configuration may leave out the version; the states of
-    the nodes are the cluster's own."""
+    """Return whether the CIB comes from a quorate cluster rather than from Pacemaker.
+
+    A replaced configuration may lack dc-version, so the node states are checked too: only the cluster writes those.
+    """
     known = ws.extra.get("is_ours")
     if known is None:
         states = ws.cib.iterfind("status/node_state")
@@ -97,8 +102,12 @@ def is_ours(ws: WorkingSet) -> bool:
 
 
 def is_looked_for(ws: WorkingSet, node: Node) -> bool:
-    """Whether a guest only seems to be away: its container or its connection is probed again, after a cleanup or by a new manager, and
-    nothing has failed. The probe tells in a moment. Fencing it meanwhile would restart all that runs there."""
+    """Return whether a guest only appears to be offline, because its container or connection is being probed again and
+    nothing has failed.
+
+    That happens after a cleanup or a manager restart. The probe answers shortly, and fencing the guest in the meantime
+    would restart everything that runs there.
+    """
     connection = node.remote_resource
     if connection is None or connection.container is None or "doubted" not in ws.extra or not is_ours(ws):
         return False
@@ -111,5 +120,5 @@ def is_looked_for(ws: WorkingSet, node: Node) -> bool:
 
 
 def runs_our_daemon(ws: WorkingSet, info: BundleInfo) -> bool:
-    """Whether `quorate remote` is the first process of the bundle's containers."""
+    """Return whether `quorate remote` is the main process of the bundle's containers."""
     return info.child is not None and info.agent != "rkt" and is_ours(ws) and RESTING not in ws.cib.attrib

@@ -1,4 +1,6 @@
-"""What the configuration says of an operation: timeout, on-fail, role after a failure, interval, and the digests of its parameters."""
+"""Reads the configured settings of operations (timeout, on-fail, role after a failure, interval), and compares their
+parameter digests.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +66,7 @@ def _is_enabled(op: etree._Element) -> bool:
 def find_config(
     rsc: Resource, task: str, interval_ms: int, include_disabled: bool = False
 ) -> ConfiguredOperation | None:
-    """What is configured for a task with that interval."""
+    """Return the configured operation with this task and interval, or None."""
     for op in rsc.configured:
         if op.name == task and op.interval_ms == interval_ms and (include_disabled or op.enabled):
             return op
@@ -86,7 +88,9 @@ def _shortest_monitor(rsc: Resource) -> ConfiguredOperation | None:
 def operation_settings(
     ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int
 ) -> OperationSettings:
-    """Settings of an operation of `rsc` (on `node`, where rules depend on it). Cached and shared: not to be changed."""
+    """Return the settings of an operation of `rsc`, on `node` if rules depend on it. The result is cached and shared,
+    so do not modify it.
+    """
     cache: dict[object, OperationSettings] = ws.extra.setdefault("op_settings", {})
     key = (rsc.index, task, interval_ms)
     found = cache.get(key)
@@ -102,7 +106,9 @@ def operation_settings(
 
 
 def _is_plain(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int) -> bool:
-    """Whether nothing that is configured has a say: then all resources have the same settings for the task."""
+    """Return whether no configuration affects the operation, in which case all such resources share the same settings
+    for the task.
+    """
     return (
         task in ("start", "stop", "promote")
         and interval_ms == 0
@@ -163,6 +169,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
 
 
 def _start_delay(ws: WorkingSet, meta: dict[str, str], interval_ms: int) -> None:
+    """Normalize `start-delay` to milliseconds, or derive it from `interval-origin`."""
     delay = meta.get("start-delay")
     if delay is not None:
         value = parse_interval_ms(delay, 0) or 0
@@ -199,9 +206,9 @@ def _on_fail(
         ws.warn("on-fail", say("warnings.on-fail-fence", resource=rsc.id), rsc.id)
         value = OnFail.STOP
     elif value is OnFail.RESTART_CONTAINER and rsc.container is None:
-        value = None  # there is none
+        value = None  # The resource has no container.
     settings.on_fail_set = value is not None
-    # to lose the connection to a remote node is more than the failure of a resource
+    # Losing the connection to a remote node is more serious than a resource failure.
     loses_node = (
         rsc.is_remote_connection
         and rsc.container is None
@@ -238,15 +245,18 @@ def _check_on_fail(
     meta: dict[str, str],
     config: ConfiguredOperation | None,
 ) -> None:
-    """Take out what the operation cannot have, so that its default counts."""
+    """Remove an on-fail value that is invalid for the operation, so that the default applies, and fill in implied
+    values.
+    """
     text = meta.get("on-fail")
     if task == "lrm_delete":
-        meta["on-fail"] = "ignore"  # there is nothing to recover when forgetting fails
+        meta["on-fail"] = "ignore"  # A failed history deletion needs no recovery.
     elif task == "stop" and text is not None and text.lower() in ("standby", "demote", "stop"):
         ws.warn("on-fail", say("warnings.on-fail-stop", value=text, resource=rsc.id), rsc.id)
         del meta["on-fail"]
     elif task == "demote" and text is None:
-        # it follows the recurring monitor of the promoted role, of several the last
+        # A demote inherits on-fail from the recurring monitor of the promoted role; from the last one if there are
+        # several.
         for op in rsc.configured:
             policy = op.xml.get("on-fail")
             if policy is not None and policy.lower() != "demote" and _watches_promoted(op) and op.enabled:
@@ -264,7 +274,8 @@ def _watches_promoted(op: ConfiguredOperation) -> bool:
     return op.name == "monitor" and op.interval_ms > 0 and op.role is Role.PROMOTED
 
 
-# Digests of operation parameters, as history entries carry them: has the configuration of what ran changed since?
+# History entries carry digests of the operation's parameters. They show whether the configuration has changed since it
+# ran.
 
 
 _DROPPED = frozenset(("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip"))
@@ -273,16 +284,20 @@ _SECRET = frozenset(("passwd", "password", "user"))
 
 
 class DigestMatch(enum.Enum):
+    """The result of comparing a history entry's digests with the configuration."""
+
     MATCH = 0
-    RESTART = 1  # a parameter that needs a restart
-    ALL = 2  # some parameter
-    UNKNOWN = 3  # the entry has no digest
+    RESTART = 1  # A parameter that requires a restart has changed.
+    ALL = 2  # Some parameter has changed.
+    UNKNOWN = 3  # The entry has no digest.
 
 
 def operation_parameters(
     ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int
 ) -> dict[str, str]:
-    """What counts for an operation's digest: the agent's parameters, and for recurring ones the timeout."""
+    """Return the values that go into an operation's digest: the agent's parameters, and the timeout of a recurring
+    operation.
+    """
     settings = operation_settings(ws, rsc, node, task, interval_ms)
     found = {
         name: value
@@ -303,7 +318,7 @@ def operation_parameters(
 def compare(
     ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
 ) -> DigestMatch:
-    """How the entry's digests compare with the configuration of now."""
+    """Compare a history entry's digests with the current configuration."""
     secure = entry.get("op-secure-digest")
     if (
         secure is not None
@@ -322,8 +337,8 @@ def compare(
             return DigestMatch.RESTART
     if recorded is None:
         return DigestMatch.UNKNOWN
-    parameters(ws, rsc, node)  # tells whether they vary by node
-    # instances of a clone are one definition
+    parameters(ws, rsc, node)  # Called for its side effect of setting `rsc.parameters_vary`.
+    # The instances of a clone share one definition.
     key = (rsc.parameters_vary, rsc.xml, node.index if rsc.parameters_vary else -1, task, interval_ms)
     cache: dict[object, str] = ws.extra.setdefault("digests", {})
     current = cache.get(key)
@@ -342,7 +357,7 @@ def compare(
 
 
 def _is_masked(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element) -> bool:
-    """Whether this is a saved CIB whose secrets were replaced: what is not secret has to tell."""
+    """Return whether this is a saved CIB whose secrets were masked, so that only the other parameters can be compared."""
     found = parameters(ws, rsc, node)
     return any(found.get(name) in ("****", MASKED) for name in (entry.get("op-secure-params") or "").split())
 
@@ -350,6 +365,7 @@ def _is_masked(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element)
 def _is_the_rest_equal(
     ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
 ) -> bool:
+    """Return whether the parameters that are not secret match the entry's op-secure-digest."""
     names = entry.get("op-secure-params") or ""
     pairs = operation_parameters(ws, rsc, node, task, interval_ms)
     pairs.pop("CRM_meta_timeout", None)
@@ -359,7 +375,9 @@ def _is_the_rest_equal(
 
 
 def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
-    """Say with which parameters of the unfencing devices it is done; changed ones ask for unfencing anew."""
+    """Add the parameter digests of the unfencing devices to a fencing action. Changed parameters require a new
+    unfencing.
+    """
     everything, secure = "", ""
     recorded = (node.attributes.get("#digests-all") or "").split(",")
     recorded_secure = (node.attributes.get("#digests-secure") or "").split(",")
@@ -384,5 +402,5 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
 
 
 def needs_host_name(ws: WorkingSet, rsc: Resource) -> bool:
-    """Whether the address of a remote connection is that of the container's host, which is not decided yet."""
+    """Return whether the address of a remote connection is that of the container's host, which is not assigned yet."""
     return rsc.is_remote_connection and rsc.container is not None and parameters(ws, rsc, None).get("addr") == "#uname"

@@ -1,5 +1,6 @@
-"""Options in the working set: the cluster's, and the attribute sets of all else. How the cluster's are read is decided in
-`model.options.reading`.
+"""Copies the cluster options into the working set, computes node health, and evaluates attribute sets.
+
+`model.options.reading` decides how the cluster options are parsed.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ if TYPE_CHECKING:
 
 
 def seconds(span_ms: int) -> int:
-    """A span in the whole seconds in which the status section counts: rounded, but never to nothing."""
+    """Convert milliseconds to the whole seconds that the status section uses. A nonzero duration never rounds to zero."""
     return max(1, (span_ms + 500) // 1000) if span_ms else 0
 
 
 def decode(ws: WorkingSet) -> None:
-    """Fill the working set's options from the configuration, as of its time."""
+    """Fill the working set's options from the configuration, as of `ws.now`."""
     reading = read_options(ws.cib, ws.now)
     ws.recheck(reading.next_change)
     _tell_problems(ws, reading.problems)
@@ -62,7 +63,7 @@ def decode(ws: WorkingSet) -> None:
 
 
 def _health_score(ws: WorkingSet, text: str) -> int:
-    """Score of a health attribute's value (a colour or a number)."""
+    """Return the score for the value of a health attribute (a colour or a number)."""
     options = ws.options
     if text in ("red", "yellow", "green"):
         if options.node_health_strategy == "migrate-on-red":
@@ -79,7 +80,7 @@ def _health_score(ws: WorkingSet, text: str) -> int:
 
 
 def health_scores(ws: WorkingSet) -> None:
-    """Sum of the health attributes of every node."""
+    """Set each node's health to the sum of its health attributes and the base score."""
     base = ws.options.node_health_base
     for node in ws.nodes:
         total = base
@@ -93,11 +94,12 @@ def health_scores(ws: WorkingSet) -> None:
         node.health = total
 
 
-# Attribute sets in the working set: references are looked up and problems told there, and the time of the next change kept.
+# Attribute sets: references are resolved, and problems and the time of the next rule change are recorded in the working
+# set.
 
 
 def resolve(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
-    """The element that an id-ref stands for, or the element itself."""
+    """Return the element that an id-ref refers to, or the element itself if it has no id-ref."""
     reference = element.get("id-ref")
     if reference is None:
         return element
@@ -111,13 +113,17 @@ def resolve(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
 
 
 class AttributeSets(PairSets):
+    """Sets of nvpairs whose id-refs are resolved in a working set."""
+
     __slots__ = ()
 
     def __init__(self, ws: WorkingSet, blocks: Iterable[etree._Element], first_id: str | None = None) -> None:
         super().__init__(blocks, partial(resolve, ws), first_id)
 
     def merge(self, into: dict[str, str], given: RuleInput | None, ws: WorkingSet, overwrite: bool = False) -> None:
-        """Put the values into `into`, as `apply` does. What the rules say of time and of themselves is kept in the working set."""
+        """Put the values into `into`, as `apply` does. Record the rules' problems and their next change time in the
+        working set.
+        """
         self.apply(into, given, overwrite)
         if self.has_rules and given is not None:
             ws.recheck(given.next_change)
@@ -125,7 +131,7 @@ class AttributeSets(PairSets):
 
 
 def _tell_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
-    """Conditions that cannot be understood count as not met; each is told once however often it is asked."""
+    """Report each invalid rule condition once, however often it is evaluated. Such a condition counts as false."""
     told: set[Said] = ws.extra.setdefault("rule_problems", set())
     for problem in problems:
         if problem not in told:
@@ -134,4 +140,5 @@ def _tell_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
 
 
 def sets_of(ws: WorkingSet, element: etree._Element, tag: str, first_id: str | None = None) -> AttributeSets:
+    """Return the attribute sets among the children of `element` that have this tag."""
     return AttributeSets(ws, (child for child in element if child.tag == tag), first_id)

@@ -1,4 +1,8 @@
-"""What a resource's meta attributes mean: read by precedence (own, parent's, defaults), then decoded into its fields."""
+"""Reads a resource's meta attributes by precedence (its own, its parent's, the defaults), and decodes them into its
+fields.
+
+It also evaluates the resource's instance attributes.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,7 @@ def parse_role(text: str | None) -> Role:
 
 
 def read_meta(ws: WorkingSet, rsc: Resource) -> None:
-    """Own meta attributes, then the parent's, then the defaults."""
+    """Set `rsc.meta` from the resource's own meta attributes, then its parent's, then the defaults."""
     meta: dict[str, str] = {}
     given = RuleInput(
         now=ws.now,
@@ -57,7 +61,7 @@ def read_meta(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def decode(ws: WorkingSet, rsc: Resource) -> None:
-    """Meta attributes into fields."""
+    """Set the resource's fields from its meta attributes."""
     meta = rsc.meta
     place = rsc.id
 
@@ -107,7 +111,7 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
         reconnect = parameters(ws, rsc, None).get("reconnect_interval")
         rsc.remote_reconnect_ms = max(0, parse_interval_ms(reconnect, 0) or 0)
         if reconnect is not None:
-            rsc.failure_timeout_ms = rsc.remote_reconnect_ms  # the failure keeps it from starting until then
+            rsc.failure_timeout_ms = rsc.remote_reconnect_ms  # The failure prevents a new start until then.
         ws.have_remote_nodes = True
     target = meta.get("target-role")
     if target is not None and target.lower() not in ("started", "default"):
@@ -133,7 +137,7 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def target_role(rsc: Resource) -> Role | None:
-    """The role that target-role asks for, None when it asks for nothing."""
+    """Return the role that target-role requests, or None if it does not restrict the resource."""
     text = rsc.meta.get("target-role")
     if text is None or text.lower() in ("started", "default"):
         return None
@@ -146,7 +150,7 @@ def target_role(rsc: Resource) -> Role | None:
 
 
 def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
-    """What must be before a start. What cannot be had is taken down to what can."""
+    """Set what the resource requires before it can start. An impossible requirement is lowered to a possible one."""
     if rsc.is_fencing_device and (rsc.meta.get("provides") or "").lower() == "unfencing":
         rsc.is_unfencing_device = True
     text = rsc.meta.get("requires")
@@ -181,7 +185,7 @@ def _default_requires(ws: WorkingSet, rsc: Resource) -> Requires:
 
 
 def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, str]:
-    """Instance attributes as they are for `node`."""
+    """Return the resource's instance attributes, evaluated for `node`."""
     key = -1 if node is None or not rsc.parameters_vary else node.index
     cached = rsc.parameter_cache.get(key)
     if cached is not None:

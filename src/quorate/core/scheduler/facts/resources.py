@@ -1,4 +1,4 @@
-"""Unpacks resources: templates applied, instances of clones made, connections to guests implied."""
+"""Unpacks resources: applies templates, creates clone instances, and adds the implicit connections to guest nodes."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ KIND_OF_TAG = {
 
 
 def guest_name(primitive: etree._Element) -> str | None:
+    """Return the name of the guest node that a primitive provides (its `remote-node` meta attribute), or None."""
     for block in primitive:
         if block.tag == "meta_attributes":
             for pair in block.iter("nvpair"):
@@ -35,7 +36,7 @@ def guest_name(primitive: etree._Element) -> str | None:
 
 
 def _expand_guests(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
-    """The implied connection resource of a guest, as an element, or None."""
+    """Return the element for the implicit connection to the guest node that `element` provides, or None."""
     name = guest_name(element)
     if not name or element.tag != "primitive":
         return None
@@ -95,7 +96,9 @@ def remote_connection_xml(
 
 
 def _op_place(op: etree._Element) -> tuple[str | None, Role]:
-    """Operations of a template give way to one's own of the same name and role."""
+    """Return an operation's name and role. A resource's own operation overrides a template's operation with the same
+    pair.
+    """
     role = parse_role(op.get("role"))
     return op.get("name"), Role.UNKNOWN if role in (Role.STARTED, Role.UNPROMOTED) else role
 
@@ -116,7 +119,7 @@ def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element 
             merged.set(key, value)
     own_ops = {_op_place(op) for op in element.iterfind("operations/op")}
     operations = merged.find("operations")
-    inherited = 0  # what the template gives stands before one's own: the later set wins
+    inherited = 0  # The template's sets are inserted before the resource's own; the later set wins.
     for child in template:
         if child.tag == "operations":
             kept = deepcopy(child)
@@ -142,7 +145,9 @@ def unpack_resource(
     number: int | None = None,
     removed: bool = False,
 ) -> Resource | None:
-    """Add the resource that `element` describes, with its children, under `parent` (or at the top); of a bundle only itself."""
+    """Add the resource that `element` describes, with its children, under `parent` or at the top level. A bundle's
+    parts are added later.
+    """
     base_id = element.get("id")
     kind = KIND_OF_TAG.get(str(element.tag))
     if not base_id or kind is None:
@@ -163,7 +168,8 @@ def unpack_resource(
         if rsc.agent_class == "ocf" and not rsc.agent_provider:
             rsc.agent_provider = "heartbeat"
     read_meta(ws, rsc)
-    obsolete = removed and parent is None and identifier in ws.resource_by_id  # its name is another resource's now
+    # Its name now belongs to another resource.
+    obsolete = removed and parent is None and identifier in ws.resource_by_id
     if identifier in ws.resource_by_id and not obsolete:
         ws.warn("resource-twice", say("warnings.resource-twice", resource=identifier), level="error")
         return None
@@ -182,7 +188,7 @@ def unpack_resource(
             if not node.exclusive:
                 rsc.allowed[node.index] = node.base_score
     elif rsc.is_remote_connection and "container" in rsc.meta:
-        # a guest's connection goes wherever its host goes
+        # A guest's connection may run wherever its container does.
         rsc.allowed = {node.index: 0 for node in ws.nodes}
     if parent is None:
         ws.resources.append(rsc)
@@ -200,6 +206,7 @@ def unpack_resource(
 
 
 def forget(ws: WorkingSet, rsc: Resource) -> None:
+    """Remove an invalid resource from the working set."""
     ws.resource_by_id.pop(rsc.id, None)
     if rsc in ws.resources:
         ws.resources.remove(rsc)
@@ -230,7 +237,8 @@ def _unpack_group(ws: WorkingSet, rsc: Resource, element: etree._Element, number
         for member in list(rsc.children):
             connection = _expand_guests(ws, member.xml)
             if connection is not None:
-                ws.extra["implied"].append(connection)  # of its own: it is no member of the group
+                # The connection is a top-level resource, not a member of the group.
+                ws.extra["implied"].append(connection)
 
 
 def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> bool:
@@ -294,8 +302,10 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
 
 
 def most_instances(ws: WorkingSet, rsc: Resource, wanted: int) -> int:
-    """The number of instances of a clone or bundle: as wanted, up to a limit. Each costs time in every plan, whether or not it can ever
-    run."""
+    """Return the requested number of instances of a clone or bundle, up to a limit.
+
+    Each instance costs time in every scheduler run, whether or not it can ever run.
+    """
     most = max(INSTANCES_MAX, len(ws.nodes))
     if wanted > most:
         ws.warn("instances-max", say("warnings.instances-max", resource=rsc.id, wanted=wanted, most=most), rsc.id)
@@ -309,7 +319,7 @@ def _mark_removed(rsc: Resource) -> None:
 
 
 def create_instance(ws: WorkingSet, clone: Resource) -> Resource | None:
-    """The next instance; beyond clone-max it counts as removed."""
+    """Create the clone's next instance. An instance beyond clone-max counts as removed (an orphan)."""
     info = clone.clone
     assert info is not None
     number = info.anonymous_numbers_made

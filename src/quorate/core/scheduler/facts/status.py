@@ -1,7 +1,10 @@
-"""Unpacks the status section: tickets, node states, and then each node's history in the right order.
+"""Unpacks the status section: tickets, node states, and then each node's history in dependency order.
 
-A node is online, offline or unclean here. Remote and guest nodes follow their connection, so their histories are read
-after what hosts the connection is known.
+This determines whether a node is online, offline or unclean. The state of a remote or guest node follows from its
+connection, so its history is unpacked after that of the connection's host.
+
+A node is "holding" if it left the cluster while resources were running there, and "awaited" if it may also be about to
+return.
 """
 
 from __future__ import annotations
@@ -83,7 +86,7 @@ def _unpack_state(ws: WorkingSet, element: etree._Element) -> Node | None:
         return None
     if node.is_remote_or_guest:
         node.remote_was_fenced = parse_score_integer(element.get("node_fenced") or "0") > 0
-        return node  # its attributes count once its connection is known
+        return node  # Its attributes are read once the state of its connection is known.
     node.unclean = False
     node.unseen = False
     _read_transient(ws, node, element)
@@ -118,13 +121,15 @@ def _apply_standard_attributes(ws: WorkingSet, node: Node) -> None:
 
 
 def _is_leaving(node: Node) -> bool:
-    """Whether a node's shutdown was asked for: the attribute holds the moment, or 0."""
+    """Return whether the node's shutdown was requested. The attribute holds the time of the request, or 0."""
     return node.attributes.get("shutdown", "0") != "0"
 
 
 def _member_since(ws: WorkingSet, text: str | None) -> int | None:
-    """node_state's in_ccm is a boolean or, newer, the moment at which the node became a member; 0 when it is none, None when
-    that is not known."""
+    """Return when the node became a member: 0 if it is not one, and None if that is unknown.
+
+    `text` is node_state's in_ccm, which is a boolean or, in newer versions, a timestamp.
+    """
     if text is None:
         return None
     is_member = boolean(text)
@@ -134,7 +139,10 @@ def _member_since(ws: WorkingSet, text: str | None) -> int | None:
 
 
 def _process_since(text: str | None) -> int:
-    """node_state's crmd: online, offline or, newer, since when."""
+    """Return a positive number if the node's controller is online, otherwise 0.
+
+    `text` is node_state's crmd: online, offline or, in newer versions, the time since which it is online.
+    """
     folded = (text or "").strip().lower()
     if folded == "online":
         return 1
@@ -156,7 +164,8 @@ def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None
         node.online = False
         if in_cluster and is_peer:
             node.online = join == "member"
-            if join == "pending" and is_ours(ws):  # its services run on there: to Pacemaker they would be gone
+            # Its services keep running there; Pacemaker would consider them stopped.
+            if join == "pending" and is_ours(ws):
                 node.online = node.standby = node.pending = True
         elif in_cluster and node.expected_up:
             fence_node(ws, node, say("reasons.peer-down"))
@@ -170,6 +179,7 @@ def _online_with_fencing(
     expected: str,
     member_since: int | None,
 ) -> bool:
+    """Return whether a cluster node is online when fencing is enabled, and mark it as pending or for fencing as needed."""
     if node.shutdown:
         return is_peer
     if member_since is None:
@@ -180,7 +190,7 @@ def _online_with_fencing(
         fence_node(ws, node, say("reasons.peer-failed"))
     elif _is_to_be_terminated(node):
         if not in_cluster and not is_peer and join == "down":
-            return False  # that is done
+            return False  # It has already been fenced.
         fence_node(ws, node, say("reasons.peer-requested"))
     elif expected == "down":
         if in_cluster and not is_peer and _joins_too_long(ws, member_since):
@@ -201,7 +211,7 @@ def _online_with_fencing(
 
 
 def _is_to_be_terminated(node: Node) -> bool:
-    """The attribute terminate: a boolean, or a moment."""
+    """Return whether the node's `terminate` attribute is set. It holds a boolean or a timestamp."""
     text = node.attributes.get("terminate")
     return text is not None and (is_true(text) or parse_score_integer(text) > 0)
 
@@ -216,9 +226,10 @@ def _joins_too_long(ws: WorkingSet, member_since: int) -> bool:
 
 
 def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Element]]) -> None:
-    """Cluster nodes first; guests and remotes once their connection is known to be up; with fencing, at last the rest.
+    """Unpack the histories of cluster nodes, then of remote and guest nodes that are known to be connected, and with
+    fencing the rest.
 
-    A remote node that is no longer configured becomes known by the history of its connection.
+    A remote node that is no longer configured is discovered through the history of its connection.
     """
     waiting = list(states)
     progress = True
@@ -244,12 +255,12 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
                 if element.get(AWAITED) is not None:
                     ws.extra.setdefault("awaited", set()).add(node.index)
             elif not node.online and not ws.fencing_enabled and not ws.shutdown_lock:
-                continue  # without fencing, what is on a lost node counts as gone
+                continue  # Without fencing, the resources on a lost node count as stopped.
             _unpack_history(ws, node, element)
             progress = True
         waiting = later
     history.unpack_doubts(ws)
-    for node, element in waiting:  # what a lost guest or remote node may hold must be recovered
+    for node, element in waiting:  # Whatever may run on a lost guest or remote node must be recovered.
         if node is not None and (ws.fencing_enabled or is_looked_for(ws, node)):
             _unpack_history(ws, node, element)
     history.unpack_doubts(ws)
@@ -266,7 +277,9 @@ def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None
 
 
 def _connection_known(ws: WorkingSet, node: Node) -> bool:
-    """Whether a guest or remote node is known to be connected (with shutdown locks its history counts in any case)."""
+    """Return whether a guest or remote node is known to be connected. With shutdown locks, a remote node's history
+    always counts.
+    """
     rsc = node.remote_resource
     if rsc is None:
         return False

@@ -1,15 +1,20 @@
-"""What is under way while the scheduler computes.
+"""Tracks the operations that are still in flight while the scheduler computes a transition.
 
-A plan that is made in the middle of things has what is under way in it once more, with all that is ordered around it and all who
-are to be told. The controller adopts it there, instead of asking a second time: whatever depends on it waits for its own end.
+A transition that is computed in the middle of another one contains each in-flight operation again, with its orderings
+and notifications. The controller adopts the running operation instead of requesting it a second time, so dependent
+actions wait for its real result.
 
-- What ends something (stop, demote) is read as not done yet, and as needed: its resource is still there.
-- What brings something to life (start, promote) is read as done, as Pacemaker does: what it stands on is not taken away from
-  under it. When the plan leaves it where it is, a second look takes it as not done yet, so that its followers wait for it.
-- What became unmanaged meanwhile is awaited as well: that one action stays in the plan, and nothing else is done to its resource.
-- What the plan has no use for is not adopted: the controller lets nothing else happen to that resource there until it has ended.
+- A stop or demote counts as not done yet, and as required: the resource is still active.
+- A start or promote counts as done, as in Pacemaker, so that the resources it depends on are not taken away. If the
+  transition leaves the resource where it is, a second pass treats the operation as not done yet, so that later actions
+  wait for it.
+- An operation on a resource that has since become unmanaged is awaited too. That one action stays in the transition,
+  and nothing else is done to the resource.
+- An operation that the transition does not need is not adopted. The controller blocks other actions for that resource
+  on that node until the operation has finished.
 
-Only entries that our own log has written are read so (`ORIGIN`); in Pacemaker's recorded decisions nothing is.
+This applies only to history entries that quorate's replicated log has written (`ORIGIN`), and never to scheduler inputs
+that Pacemaker recorded.
 """
 
 from __future__ import annotations
@@ -26,12 +31,12 @@ Place = tuple[str, str, str]  # resource, node, task
 
 
 class Begun(msgspec.Struct, eq=False):
-    """One operation that has not ended. `taken_back`: its resource is read as it was before."""
+    """An operation that has been requested and has not finished."""
 
     rsc: Resource
     node: Node
     op: Operation
-    taken_back: bool = False
+    taken_back: bool = False  # The resource's state has been reverted to what it was before the operation.
 
     @property
     def place(self) -> Place:
@@ -39,6 +44,7 @@ class Begun(msgspec.Struct, eq=False):
 
 
 def is_ours(op: Operation) -> bool:
+    """Return whether quorate, rather than Pacemaker, wrote this history entry."""
     return op.xml.get("crm-debug-origin") == ORIGIN
 
 
@@ -48,16 +54,18 @@ def all_begun(ws: WorkingSet) -> list[Begun]:
 
 
 def note(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> bool:
-    """Read a pending entry: move the role. Returns whether what had failed before is settled by it."""
+    """Record a pending history entry and update the resource's role. Return whether the operation supersedes earlier
+    failures.
+    """
     if op.interval_ms:
         return False
     all_begun(ws).append(Begun(rsc, node, op))
     if op.task in ("monitor", "migrate_to", "migrate_from"):
-        return False  # nothing is known, or the other entries say it
+        return False  # The state is unknown, or follows from the other history entries.
     if op.task in ("promote", "demote"):
         rsc.role = Role.PROMOTED
     elif op.task == "stop" or rsc.role < Role.STARTED:
-        set_active(rsc)  # who is being stopped has been demoted before, whatever an older monitor says
+        set_active(rsc)  # A resource that is stopping was demoted first, whatever an older monitor reported.
     if op.task == "start":
         rsc.start_pending = True
     if op.task == "stop":

@@ -1,10 +1,15 @@
-"""What was never seen to run on a node, because its agent only fails since the node has booted (`model/cib/status_marks`).
+"""Handles "unseen" resources, whose agent has only ever failed on a node since that node booted.
 
-Where another node serves with it, it is kept off the node and stopped there (`actions/unseen`). The instance that runs is left alone, but
-no new one is started before the doubt has ended (`placement/doubts`).
+Such a resource was never seen running on the node, but is not known to be stopped either. `model/cib/status_marks`
+defines the marks in the status section.
 
-Otherwise it may be the only one, and its history is read like any other. If it cannot be ended, and the agent goes on failing, the
-node is fenced as soon as another one could serve with it (`placement/criteria`).
+If the resource is active on another node, it is banned from the failing node and stopped there (`actions/unseen`). The
+running instance is left alone, but no new one is started until the state on the failing node is known
+(`placement/doubts`).
+
+Otherwise the failing node may have the only instance, and its history is unpacked like any other. If the resource
+cannot be stopped and the agent keeps failing, the node is fenced as soon as another node could run the resource
+(`placement/criteria`).
 """
 
 from __future__ import annotations
@@ -28,20 +33,18 @@ from .operations import operation_settings
 if TYPE_CHECKING:
     from lxml import etree
 
-FAILED_THERE = "never-seen"  # why a node is forbidden
-PATIENCE = 2  # so often the agent is asked again, with pauses (`actions/unseen`), before its node is fenced
+FAILED_THERE = "never-seen"  # The reason that is recorded for the ban.
+PATIENCE = 2  # `actions/unseen` pauses between the probes.
 
 
 class Unseen(msgspec.Struct, frozen=True, eq=False):
-    """A resource that was never seen to run on a node, because its agent only fails there. `operations`: what failed there, oldest first,
-    and perhaps what is under way. `is_served`: another node serves with it. `managed`: the cluster was to look after it, before this was
-    read."""
+    """A resource that was never seen running on a node, because its agent only fails there."""
 
     rsc: Resource
     node: Node
-    operations: list[Operation]
-    is_served: bool
-    managed: bool
+    operations: list[Operation]  # The failed operations on the node, oldest first, and any that are in flight.
+    is_served: bool  # The resource is active on another node.
+    managed: bool  # The resource was managed before this history was unpacked.
 
     @property
     def has_failed_stop(self) -> bool:
@@ -49,23 +52,26 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
 
     @property
     def cannot_stop(self) -> bool:
-        """Its stop has failed, or is not tried because a member of an earlier release is here."""
+        """Whether the stop has failed, or is not attempted because a member runs an earlier release."""
         is_stopping = any(op.task == "stop" and op.status == PENDING for op in self.operations)
         return not is_stopping and (self.has_failed_stop or self.is_resting)
 
     @property
     def times_asked(self) -> int:
-        """Since its stop has failed."""
+        """The number of times that the resource was probed again since its stop failed."""
         return max((parse_score_integer(op.xml.get(ASKED) or "0") for op in self.operations), default=0)
 
     @property
     def is_resting(self) -> bool:
-        """A member of an earlier release is here. It would take what the agent answers for a sign that it runs."""
+        """Whether stops and probes are suspended because a member runs an earlier release.
+
+        That member would take the agent's result as a sign that the resource is running.
+        """
         return any(RESTING in op.xml.attrib for op in self.operations)
 
     @property
     def is_lasting(self) -> bool:
-        """The agent failed once more when it was asked again."""
+        """Whether the agent failed again when it was probed after the failed stop."""
         return self.has_failed_stop and is_probe(self.operations[-1])
 
     @property
@@ -79,7 +85,10 @@ def all_unseen(ws: WorkingSet) -> list[Unseen]:
 
 
 def is_unseen(operations: list[Operation]) -> bool:
-    """Whether the agent has failed there, and nothing else is known. `operations`: all that a node's history has of a resource."""
+    """Return whether the agent has failed on the node and nothing else is known.
+
+    `operations` is the resource's complete history on that node.
+    """
     is_marked = bool(operations) and all(mark_of(op.xml) is not None for op in operations)
     return is_marked and not all(is_probe(op) and op.status == PENDING for op in operations)
 
@@ -87,7 +96,10 @@ def is_unseen(operations: list[Operation]) -> bool:
 def note_unseen(
     ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]
 ) -> Unseen | None:
-    """Once it is known what runs elsewhere. None: of something that is not configured any more."""
+    """Record an unseen resource and return the entry, or None if the resource is no longer configured.
+
+    Call this after the resource's state on the other nodes is known.
+    """
     rsc = named(ws, identifier)
     if rsc is None or rsc.removed:
         return None
@@ -100,7 +112,7 @@ def note_unseen(
 
 
 def places_of(rsc: Resource) -> Iterator[Node]:
-    """Where it runs; for instances that are alike, where any of them does."""
+    """Yield the nodes on which the resource runs. For an anonymous clone, yield the nodes on which any instance runs."""
     clone = rsc.enclosing_clone
     if clone is None or clone.unique or rsc.top.kind is not ResourceVariant.CLONE:
         yield from rsc.running_on
@@ -111,8 +123,10 @@ def places_of(rsc: Resource) -> Iterator[Node]:
 
 
 def keep_off(ws: WorkingSet, unseen: Unseen) -> None:
-    """Keep an unseen resource that is served elsewhere off its node. Only what is configured for the probe or the stop by itself can ask
-    for more than that."""
+    """Ban an unseen resource that is active elsewhere from its failing node.
+
+    The node is fenced or put in standby only if `on-fail` is set explicitly for the probe or the stop.
+    """
     rsc, node = unseen.rsc, unseen.node
     ban(ws, concerned(rsc), node, FAILED_THERE)
     if node.online and not node.unclean:

@@ -1,4 +1,8 @@
-"""The transition graph from the scheduled actions: what is drawn, with which inputs, and the attributes of each action."""
+"""Builds the transition graph from the scheduled actions.
+
+This last stage of the scheduler decides which actions go into the graph, which inputs each one waits for, and which
+attributes it carries.
+"""
 
 from __future__ import annotations
 
@@ -43,9 +47,10 @@ _CLUSTER_TASKS = frozenset(
 
 
 class _Named(msgspec.Struct, frozen=True, kw_only=True):
-    """What every action of one resource has in common in the graph. `keeps_key`: its history is kept under its id."""
+    """The graph fields that all actions of one resource share."""
 
     is_primitive: bool = False
+    # The history is stored under the resource's own ID, so its action keys need no rewriting.
     keeps_key: bool = True
     resource: str | None = None
     resource_long: str | None = None
@@ -59,6 +64,7 @@ _NOBODY = _Named()
 
 
 def build_graph(ws: WorkingSet) -> model.Graph:
+    """Return the transition graph for the actions in the working set."""
     builder = _Builder(ws)
     builder.disable_invalid_orderings()
     for rsc in ws.resources:
@@ -95,13 +101,17 @@ def build_graph(ws: WorkingSet) -> model.Graph:
 
 
 class _Builder:
+    """Converts scheduled actions to synapses."""
+
     def __init__(self, ws: WorkingSet) -> None:
         self.ws = ws
         self.synapses: list[model.Synapse] = []
+        # A cache by (resource index, node index or -1).
         self.parameters: dict[tuple[int, int], dict[str, str]] = {}
         self.named: dict[int, _Named] = {}
 
     def add_resource(self, rsc: Resource) -> None:
+        """Add the actions of a resource and of all its descendants."""
         if rsc.kind is ResourceVariant.BUNDLE:
             for child in resources_in_graph_order(rsc):
                 self.add_resource(child)
@@ -121,7 +131,11 @@ class _Builder:
             self.add_resource(child)
 
     def disable_invalid_orderings(self) -> None:
-        """Orderings of what runs in a guest with the guest's own host, and of migrations that wait for each other's room."""
+        """Disable the orderings that could never be satisfied.
+
+        These order a resource inside a guest before the guest's own container, or make migrations wait for each other
+        to free capacity.
+        """
         for action in reversed(self.ws.actions):
             for relation in action.before:
                 if self._is_invalid(action, relation):
@@ -145,7 +159,7 @@ class _Builder:
         )
 
     def _leads_back(self, start: Action, relation: Relation) -> bool:
-        """Whether an input of `start` waits itself for `start`."""
+        """Return whether the input `relation` of `start` itself waits for `start`, directly or indirectly."""
         if not self.input_belongs(start, relation):
             return False
         seen = {relation.action.id}
@@ -161,6 +175,7 @@ class _Builder:
         return False
 
     def add(self, action: Action) -> None:
+        """Add a synapse for the action, unless it has one already or does not belong in the graph."""
         if action.flags & ADDED or not self.belongs(action):
             return
         action.flags |= ADDED
@@ -208,6 +223,7 @@ class _Builder:
         return node.online and not node.unclean
 
     def input_belongs(self, action: Action, relation: Relation) -> bool:
+        """Return whether the ordering `relation` becomes an input of `action` in the graph."""
         first = relation.action
         flags = relation.flags
         if not flags:
@@ -248,12 +264,13 @@ class _Builder:
             and action.task == "stop"
             and (first.rsc is not action.rsc)
         ):
-            return False  # an optional order does not hold a stop back for what migrates away alive
+            return False  # An optional ordering does not make a stop wait for a resource that live-migrates.
         return bool(first.flags & ADDED) or self.belongs(first)
 
     # -- attributes
 
     def render(self, action: Action) -> model.Action:
+        """Convert a scheduler action to a graph action with its node, agent parameters and meta-attributes."""
         flags, rsc, node, task = action.flags, action.rsc, action.node, action.task
         if flags & PSEUDO:
             kind = model.ActionKind.PSEUDO
@@ -310,7 +327,7 @@ class _Builder:
         )
 
     def _name(self, rsc: Resource) -> _Named:
-        """What all actions of a resource say of it."""
+        """Build and cache the fields that all actions of a resource share."""
         primitive = rsc.kind is ResourceVariant.PRIMITIVE
         short = rsc.id
         if primitive and not rsc.unique:
@@ -328,7 +345,9 @@ class _Builder:
         return found
 
     def _key(self, action: Action, rsc: Resource) -> str:
-        """Anonymous instances are known by the name that their history has."""
+        """Return the action's key under the resource's history ID, which differs from its ID for anonymous clone
+        instances.
+        """
         name = rsc.history_id
         if action.task == "cancel":
             return op_key(name, action.cancel_task or "monitor", int(action.meta.get("interval", "0")))
@@ -337,7 +356,7 @@ class _Builder:
         return op_key(name, action.task, int(action.meta.get("interval", "0")))
 
     def _parameters(self, action: Action, rsc: Resource) -> dict[str, str]:
-        """The agent's, for the action's node."""
+        """Return the agent's parameters as evaluated for the action's node."""
         cache_key = (rsc.index, action.node.index if action.node is not None and rsc.parameters_vary else -1)
         found = self.parameters.get(cache_key)
         if found is None:
@@ -350,6 +369,7 @@ class _Builder:
         return attributes
 
     def _graph_meta(self, rsc: Resource) -> dict[str, str]:
+        """Return the meta-attributes that every action of the resource carries."""
         meta: dict[str, str] = {}
         if rsc.kind is ResourceVariant.PRIMITIVE:
             if (
@@ -387,6 +407,7 @@ _META_NAMES: dict[str, str] = {}
 
 
 def _meta_name(name: str) -> str:
+    """Return the `CRM_meta_` attribute name for a meta-attribute."""
     found = _META_NAMES.get(name)
     if found is None:
         found = _META_NAMES[name] = "CRM_meta_" + name.replace("-", "_")
@@ -394,6 +415,7 @@ def _meta_name(name: str) -> str:
 
 
 def resources_in_graph_order(bundle: Resource) -> list[Resource]:
+    """Return the bundle's inner resources in the order in which their actions are added to the graph."""
     info = bundle.bundle
     assert info is not None
     found: list[Resource] = [info.child] if info.child is not None else []
@@ -403,7 +425,10 @@ def resources_in_graph_order(bundle: Resource) -> list[Resource]:
 
 
 def host_meta(ws: WorkingSet, rsc: Resource, meta: dict[str, str], node: Node | None, task: str = "") -> None:
-    """Actions on a guest say which node hosts it, before a stop and after a start."""
+    """Add the physical host to `meta` for an action on a guest node.
+
+    A stop or demote gets the guest's current host. A start, promote or monitor gets its assigned host.
+    """
     if node is None or not node.is_guest or node.remote_resource is None:
         return
     container = node.remote_resource.container

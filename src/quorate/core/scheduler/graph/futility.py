@@ -1,8 +1,10 @@
-"""Instances of clones that can never start where they are, and what would suffer for it for ever.
+"""Detects clone instances that can never start on their assigned node and would disturb other resources forever.
 
-An instance waits without end where what it waits for must not run (a neighbour of another clone that is banned there, what a
-ban keeps back). Pacemaker then restarts what is ordered after the clone at every look, and places with the instance what is
-colocated with the clone. Here a second look is taken, in which such a clone, if it runs at all, is banned from such a node.
+An instance waits forever if it is ordered after something that may not run, such as an instance of another clone that
+is banned from the node, or a resource that a ban blocks. In that case Pacemaker restarts the resources ordered after
+the clone in every transition, and places the resources colocated with the clone next to the stuck instance. quorate
+instead runs the scheduler a second time with the clone banned from such nodes, provided that the clone is active
+somewhere.
 """
 
 from __future__ import annotations
@@ -19,8 +21,10 @@ Bans = tuple[tuple[str, str], ...]  # clone, node
 
 
 def vain(ws: WorkingSet, graph: Graph) -> Bans:
-    """The clones' places to be done without, if anything suffers from them: else none. What waits for quorum, for a fencing or
-    for its own recovery waits for something that may come."""
+    """Return the (clone, node) pairs to ban in a second pass, or none if the stuck instances harm no other resource.
+
+    An instance that waits for quorum, for fencing or for its own recovery is not stuck, because these may still happen.
+    """
     if not ws.has_quorum or ws.fence_actions:
         return ()
     found: list[tuple[str, str]] = []
@@ -40,7 +44,7 @@ def vain(ws: WorkingSet, graph: Graph) -> Bans:
 
 
 def restarted(graph: Graph) -> int:
-    """How many resources stop and start again where they are."""
+    """Return the number of resources that the graph stops and starts again on the same node."""
     stops: set[tuple[str | None, str | None]] = set()
     starts: set[tuple[str | None, str | None]] = set()
     for synapse in graph.synapses:
@@ -57,11 +61,12 @@ def _is_asked(clone: Resource) -> bool:
 
 
 def _recovers(start: Action) -> bool:
+    """Return whether the start is a restart in place, or belongs to a blocked or unmanaged resource."""
     return start.rsc is not None and (start.node in start.rsc.running_on or start.rsc.blocked or not start.rsc.managed)
 
 
 def _starts(rsc: Resource) -> list[Action]:
-    """Every start that is asked for in it."""
+    """Return the non-optional start actions of all primitives in the resource."""
     if rsc.children:
         return [action for child in rsc.children for action in _starts(child)]
     return [action for action in rsc.actions if action.task == "start" and not action.flags & OPTIONAL]

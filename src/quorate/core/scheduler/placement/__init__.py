@@ -1,1 +1,1 @@
-"""Which resource goes to which node, and in which role."""
+"""The scheduler's placement stage, which assigns each resource a node and a role."""

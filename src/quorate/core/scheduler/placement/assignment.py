@@ -1,4 +1,9 @@
-"""The choice of a node: for any resource by asking its kind, and for a primitive by its scores."""
+"""Assigns resources to nodes.
+
+`assign` dispatches on the resource's variant. This module implements it for primitives, which go to the node with the
+best score; `collectives` implements it for groups, clones and bundles. As in Pacemaker, a resource is "provisional"
+until it has been assigned.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ from .utilization import ban_insufficient_capacity, compare_capacity, consume_ca
 
 
 def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
-    """Lines for crm_simulate --show-scores, when they are asked for."""
+    """Append the resource's lines for `crm_simulate --show-scores`, if scores were requested."""
     if ws.score_lines is None or rsc.removed:
         return
     for index in sorted(rsc.allowed, key=lambda i: ws.nodes[i].name):
@@ -37,7 +42,10 @@ def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
 
 
 def assign(ws: WorkingSet, rsc: Resource, prefer: Node | None = None, stop_if_fail: bool = True) -> Node | None:
-    """Choose a node for a resource of any kind. A collective's answer is its first member's node."""
+    """Assign a resource of any variant and return its node. A colocated group returns the node of its first member.
+
+    `prefer` wins if no other node has a higher score. With `stop_if_fail`, a resource that gets no node is stopped.
+    """
     return METHODS[rsc.kind].assign(ws, rsc, prefer, stop_if_fail)
 
 
@@ -48,7 +56,10 @@ def apply_colocation(
     constraint: Colocation,
     for_dependent: bool,
 ) -> None:
-    """Apply a colocation to the dependent's scores, as both kinds want it."""
+    """Apply a colocation to the dependent's scores.
+
+    With `for_dependent`, dispatch on the dependent's variant first; otherwise dispatch on the primary's variant.
+    """
     if for_dependent:
         METHODS[dependent.kind].follow(ws, dependent, primary, constraint)
     else:
@@ -56,11 +67,11 @@ def apply_colocation(
 
 
 def follow_nobody(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
-    """Do nothing: of a clone or a bundle it is the instances that follow."""
+    """Do nothing: when a clone or a bundle is the dependent, the colocation is applied to its instances."""
 
 
 def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None, active: Node | None) -> list[int]:
-    """Best first: score, then load, then where it is active, then by name."""
+    """Return the node indexes, best first: by score, then by load, then the `active` node, then by name."""
     nodes = ws.nodes
     strategy = ws.placement_strategy
 
@@ -88,6 +99,7 @@ def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None
 
 
 def unassign(ws: WorkingSet, rsc: Resource) -> None:
+    """Undo the assignment of a resource and its children, and release the capacity that they used."""
     if rsc.children:
         for child in rsc.children:
             unassign(ws, child)
@@ -110,7 +122,9 @@ def place(
     stop_if_fail: bool,
     score: int = 0,
 ) -> None:
-    """Record the choice for a primitive; `force` takes it even when the node could not take it."""
+    """Assign a primitive to `node`, or to no node. With `force`, accept the node even if it is unavailable or has a
+    negative score.
+    """
     if (
         not force
         and node is not None
@@ -142,7 +156,7 @@ def place(
 
 
 def node_may_come_up(node: Node) -> bool:
-    """A guest that is not up yet comes with its container."""
+    """Return whether a guest node that is not online yet can run resources once its container has started."""
     return not node.standby and not node.maintenance
 
 
@@ -179,7 +193,9 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
 
 
 def _gather(ws: WorkingSet, rsc: Resource) -> None:
-    """Colocations count here: mandatory ones first, so that as many as possible are met."""
+    """Apply the resource's colocations to its scores. Mandatory ones go first, so that as many as possible are
+    satisfied.
+    """
     depends, depended = this_with(rsc), with_this(rsc)
     for mandatory in (True, False):
         for constraint in depends:
@@ -194,8 +210,12 @@ def _gather(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _keep_away(rsc: Resource, constraint: Colocation) -> None:
-    """Ban the primary from the node on which its dependent is placed already. Only where constraints lead in a circle does the dependent
-    have its place before the primary: the ban holds for both (docs/decisions/0112)."""
+    """Enforce a mandatory anti-colocation by banning the primary from the node to which its dependent is already
+    assigned.
+
+    The dependent is assigned before the primary only if the constraints form a cycle. The ban applies to both resources
+    (docs/decisions/0112).
+    """
     dependent = constraint.dependent
     if (
         dependent.kind is ResourceVariant.PRIMITIVE
@@ -209,6 +229,10 @@ def _keep_away(rsc: Resource, constraint: Colocation) -> None:
 
 
 def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> None:
+    """Assign the primary if necessary, then apply the colocation to its dependent `rsc`.
+
+    An optional anti-colocation, or a colocation of the promoted role, is undone if it leaves no node available.
+    """
     archive: dict[int, int] | None = None
     if constraint.dependent_role >= Role.PROMOTED or -INFINITY < constraint.score < 0:
         archive = dict(rsc.allowed)
@@ -224,11 +248,12 @@ def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> N
 
 
 def follow_primary(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
-    """A primitive leaves it to the primary."""
+    """Apply a colocation whose dependent is a primitive, by dispatching on the primary's variant."""
     METHODS[primary.kind].attract(ws, dependent, primary, constraint)
 
 
 def attract_to_primitive(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+    """Apply a colocation whose primary is a primitive, to the dependent's node scores or to its promotion priority."""
     effect = effect_of(dependent, primary, constraint)
     if effect == Effect.LOCATION:
         apply_to_scores(ws, dependent, primary, constraint)
@@ -237,6 +262,7 @@ def attract_to_primitive(ws: WorkingSet, dependent: Resource, primary: Resource,
 
 
 def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+    """Assign the primitive to the best allowed node that has enough capacity."""
     before = None if ws.ledger is None else dict(rsc.allowed)
     limited = ban_insufficient_capacity(ws, rsc)
     if ws.ledger is not None and before is not None:
@@ -279,6 +305,7 @@ def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bo
 
 
 def _connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
+    """Mark a remote node as online or as shutting down, depending on whether its connection resource will run."""
     remote = ws.node_by_name.get(rsc.id)
     if remote is None:
         return

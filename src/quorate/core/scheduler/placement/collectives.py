@@ -1,4 +1,8 @@
-"""Placement of groups, clones and bundles: their members in the right order, and what is colocated with them."""
+"""Assigns groups, clones and bundles to nodes, member by member, and applies the colocations that involve them.
+
+These functions are entries of the `METHODS` dispatch table. `follow_*` applies a colocation in which the collective is
+the dependent, and `attract_to_*` one in which it is the primary.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ from .promotable import attract, elect, prefer_promising_nodes, weigh
 
 
 def assign_group(ws: WorkingSet, group: Resource, prefer: Node | None, stop_if_fail: bool) -> Node | None:
+    """Assign the members in order. Return the first assigned member's node if the group is colocated, otherwise None."""
     if not group.provisional:
         return group.assigned
     if group.assigning:
@@ -46,6 +51,9 @@ def follow_with_group(
     primary: Resource,
     constraint: Colocation,
 ) -> None:
+    """Apply a colocation whose dependent is a group: to the first member if the members are colocated, otherwise (if
+    optional) to each.
+    """
     if not dependent.children:
         return
     if is_colocated(dependent):
@@ -63,8 +71,11 @@ def attract_to_group(
     primary: Resource,
     constraint: Colocation,
 ) -> None:
-    """Apply a colocation with a group. If its members are colocated, a mandatory one means with the last member, an optional one with the
-    first. Otherwise an optional one means with any member."""
+    """Apply a colocation whose primary is a group.
+
+    If the members are colocated, a mandatory colocation refers to the last member and an optional one to the first.
+    Otherwise an optional colocation refers to every member, and a mandatory one is ignored.
+    """
     if primary.provisional or not primary.children:
         return
     if is_colocated(primary):
@@ -79,6 +90,7 @@ def attract_to_group(
 
 
 def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+    """Assign the clone's instances to nodes and, if it is promotable, choose the ones to promote."""
     if not clone.provisional or clone.assigning:
         return
     clone.assigning = True
@@ -101,6 +113,7 @@ def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_f
 
 
 def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+    """Apply a colocation whose primary is a clone."""
     if primary.provisional:
         return
     if primary.promotable and constraint.primary_role is not Role.UNKNOWN:
@@ -110,7 +123,8 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
         if constraint.dependent_role is Role.PROMOTED:
             weigh(primary, dependent, constraint)
             return
-    # a ban holds against every instance, not only the neighbour (docs/decisions/0112: Pacemaker lets interleaved clones meet)
+    # A mandatory anti-colocation applies to every instance, not only to the interleaved one. Pacemaker differs: it lets
+    # interleaved clones share a node (docs/decisions/0112).
     if constraint.score > -INFINITY and _can_interleave(dependent, constraint):
         instance = find_compatible_instance(ws, dependent, primary, False)
         if instance is not None:
@@ -133,7 +147,9 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
 
 
 def _can_interleave(dependent: Resource, constraint: Colocation) -> bool:
-    """Interleaved: an instance goes with the other clone's instance on its own node."""
+    """Return whether the colocation is interleaved, which pairs each instance with the other clone's instance on the
+    same node.
+    """
     holder = constraint.dependent
     clone = holder.enclosing_clone if holder.kind is not ResourceVariant.CLONE else holder
     if clone is None and holder.kind is not ResourceVariant.BUNDLE:
@@ -157,6 +173,7 @@ def _instances_per_node(rsc: Resource) -> int:
 
 
 def assign_bundle(ws: WorkingSet, bundle: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+    """Assign the bundle's containers, then the other parts of each replica, then the bundled clone."""
     info = bundle.bundle
     assert info is not None
     if bundle.assigning:
@@ -205,6 +222,7 @@ def _assign_replica(ws: WorkingSet, replica: BundleReplica, prefer: Node | None,
 
 
 def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+    """Apply a colocation whose primary is a bundle."""
     if primary.provisional:
         return
     if constraint.dependent.kind > ResourceVariant.GROUP:

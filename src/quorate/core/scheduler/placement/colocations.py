@@ -1,4 +1,9 @@
-"""What colocations do to the scores of nodes."""
+"""Applies colocation constraints to node scores and to promotion priorities.
+
+A colocation places its dependent relative to its primary. It works in both directions: the primary's node changes the
+dependent's scores (`apply_to_scores`), and the dependent's preferences influence where the primary goes
+(`add_dependent_scores`). Score tables map node indexes to scores.
+"""
 
 from __future__ import annotations
 
@@ -9,21 +14,22 @@ from ..working_set import Colocation, Node, Resource, ResourceVariant, Role, Wor
 from ..working_set.parts import role_resource
 from ..working_set.reasons import Cause, Reason
 
-# how scores of others are gathered
-SELECT_ACTIVE = 1
-SELECT_NONNEGATIVE = 2
-SELECT_THIS_WITH = 4
-FILTERED = -100 * INFINITY  # a node that a positive-only merge took out
+# Flags for `add_colocated_scores`.
+SELECT_ACTIVE = 1  # Ignore a resource whose scores would leave no node available.
+SELECT_NONNEGATIVE = 2  # Do not let a merge make a score negative.
+SELECT_THIS_WITH = 4  # Follow colocations to primaries instead of to dependents.
+FILTERED = -100 * INFINITY  # Marks a node whose positive score a non-negative merge would have made negative.
 
 
 def node_available(node: Node, score: int | None = None) -> bool:
-    """Whether the node may take resources; with a score, whether that is not negative too."""
+    """Return whether the node can run resources and, if `score` is given, whether the score is not negative."""
     if not node.online or node.shutdown or node.unclean or node.standby or node.maintenance:
         return False
     return score is None or score >= 0
 
 
 def any_available(ws: WorkingSet, allowed: dict[int, int]) -> bool:
+    """Return whether any node in the score table is available and has a non-negative score."""
     nodes = ws.nodes
     for index, score in allowed.items():
         if score >= 0 and node_available(nodes[index]):
@@ -32,6 +38,7 @@ def any_available(ws: WorkingSet, allowed: dict[int, int]) -> bool:
 
 
 def attribute_of(node: Node, name: str, rsc: Resource | None = None) -> str | None:
+    """Return a node attribute. On a guest node, read it from the host if `rsc` has `container-attribute-target=host`."""
     if name == "#uname":
         return node.name
     if rsc is not None and node.is_guest and rsc.meta.get("container-attribute-target") == "host":
@@ -48,7 +55,9 @@ def attribute_of(node: Node, name: str, rsc: Resource | None = None) -> str | No
 
 
 def colocation_attribute(node: Node, name: str, rsc: Resource) -> str | None:
-    """The attribute by which colocations compare nodes; for what runs in a bundle that of the host."""
+    """Return the attribute value by which a colocation compares nodes. For a bundled resource, use the value of the
+    container's host.
+    """
     if node.is_bundle_node and _stands_for_host(rsc):
         connection = node.remote_resource
         assert connection is not None and connection.container is not None
@@ -60,16 +69,24 @@ def colocation_attribute(node: Node, name: str, rsc: Resource) -> str | None:
 
 
 def _stands_for_host(rsc: Resource) -> bool:
-    """Nothing else runs on a bundle's nodes: to be with what is inside means to be with its container, on the host."""
+    """Return whether the resource runs inside a bundle, so that colocations refer to its container's host.
+
+    Nothing else can run on a bundle node, so a colocation with the node itself would be useless.
+    """
     top = rsc.top
     return top.kind is ResourceVariant.CLONE and top.parent is not None
 
 
 class Effect:
+    """What a colocation affects: nothing, the dependent's location, or the dependent's role."""
+
     NOTHING, LOCATION, ROLE = range(3)
 
 
 def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, preview: bool = False) -> int:
+    """Return the colocation's current `Effect`. With `preview`, ignore whether the two resources have been assigned
+    yet.
+    """
     if not preview and primary.provisional:
         return Effect.NOTHING
     role_dependent, role_primary = role_resource(dependent), role_resource(primary)
@@ -115,7 +132,7 @@ def apply_to_scores(ws: WorkingSet, dependent: Resource, primary: Resource, cons
 
 
 def apply_to_priority(dependent: Resource, primary: Resource, constraint: Colocation) -> None:
-    """A colocation by role moves the dependent's chance of promotion."""
+    """Apply a role-specific colocation to the dependent's promotion priority."""
     if dependent.assigned is None:
         return
     if primary.assigned is None:
@@ -131,14 +148,16 @@ def apply_to_priority(dependent: Resource, primary: Resource, constraint: Coloca
     ):
         if score < INFINITY or constraint.dependent_role is not Role.PROMOTED:
             return
-        score = -score  # it must be promoted elsewhere
+        score = -score  # It must be promoted on another node.
     elif constraint.dependent_role is Role.UNPROMOTED:
         score = -score
     add_to_chance(role_resource(dependent), score)
 
 
 def add_to_chance(instance: Resource, score: int) -> None:
-    """A member of a cloned group speaks for its group too."""
+    """Add `score` to the instance's promotion priority. For a member of a cloned group, add it to the group's priority
+    too.
+    """
     instance.priority = add_scores(score, instance.priority)
     if instance.parent is not None and instance.parent.kind is ResourceVariant.GROUP:
         instance.parent.priority = add_scores(score, instance.parent.priority)
@@ -149,6 +168,7 @@ def _round(value: float) -> int:
 
 
 def _best_matching(ws: WorkingSet, rsc: Resource, name: str, value: str | None, constraint: Colocation | None) -> int:
+    """Return the resource's best score among the available nodes whose attribute `name` equals `value`."""
     best = -INFINITY
     for index, score in allowed_for(ws, rsc, constraint).items():
         node = ws.nodes[index]
@@ -158,8 +178,11 @@ def _best_matching(ws: WorkingSet, rsc: Resource, name: str, value: str | None, 
 
 
 def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) -> dict[int, int]:
-    """The dependent's scores as they count for the constraint: for a later member of a group, which follows the first,
-    with the group's locations."""
+    """Return the resource's node scores as they count for the constraint.
+
+    If the dependent is a group member other than the first, add the group's location constraints, because it follows
+    the first member.
+    """
     group = rsc.parent
     if (
         constraint is None
@@ -182,8 +205,10 @@ def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) ->
 
 
 def _may_drive_away(constraint: Colocation, score: int) -> bool:
-    """Whether a node that the dependent avoids attracts what it avoids: only when it has a single node left, and that is
-    worth more than the primary's stickiness."""
+    """Return whether a negative score of an anti-colocated dependent may attract the primary to that node.
+
+    It may only if the dependent has a single allowed node left and the score outweighs the primary's stickiness.
+    """
     if constraint.primary.stickiness >= -score or not has_influence(constraint):
         return False
     return sum(allowed >= 0 for allowed in constraint.dependent.allowed.values()) == 1
@@ -198,7 +223,7 @@ def merge_scores(
     factor: float,
     nonnegative: bool,
 ) -> None:
-    """Add the source's scores, scaled, to `work`, matching nodes by the constraint's attribute."""
+    """Add the source's scores, scaled by `factor`, to `scores`. Nodes are matched by the constraint's attribute."""
     name = constraint.node_attribute if constraint is not None else "#uname"
     by_name = name == "#uname" and not _stands_for_host(target)
     nodes = ws.nodes
@@ -244,7 +269,10 @@ def add_colocated_scores(
     factor: float,
     flags: int,
 ) -> dict[int, int] | None:
-    """Scores in `nodes` with those of `source` and of what is colocated with it added. None leaves `nodes` as it was."""
+    """Return the scores in `nodes` plus those of `source` and, recursively, of the resources colocated with it.
+
+    If `nodes` is None, start from the source's own scores. A result of None means that there is nothing to change.
+    """
     if source.kind is ResourceVariant.GROUP:
         return _add_group_scores(ws, source, target, nodes, constraint, factor, flags)
     if source.merging:
@@ -301,7 +329,7 @@ def _add_group_scores(
 
 
 def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resource) -> None:
-    """The wishes of a dependent count, attenuated, for what it depends on."""
+    """Add a dependent's node preferences to the scores of its primary `target`, scaled by the colocation's score."""
     if not has_influence(constraint):
         return
     factor = constraint.score / INFINITY

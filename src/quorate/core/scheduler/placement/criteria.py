@@ -1,4 +1,8 @@
-"""What speaks for and against each node before resources are placed: locations, stickiness, shutdown locks, failures and the like."""
+"""Scores and bans nodes for each resource before the resources are assigned.
+
+The criteria include location constraints, stickiness, exclusive discovery, shutdown locks and fail counts. `pipeline`
+calls them in order.
+"""
 
 from __future__ import annotations
 
@@ -37,10 +41,10 @@ def apply_locations(ws: WorkingSet) -> None:
 
 
 def _apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
-    """Applies to the resource itself and to what it contains, as its variant wants it."""
+    """Apply a location constraint to a resource and, depending on its variant, to its children."""
     _apply_here(rsc, location, scores)
     if rsc.kind is ResourceVariant.GROUP:
-        # the first member's scores stand for the later ones' when they follow it
+        # In a colocated group only the first member gets the scores, because the others follow it.
         later = {index: 0 for index in scores} if is_colocated(rsc) else scores
         for position, member in enumerate(rsc.children):
             _apply_location(member, location, later if position else scores)
@@ -107,6 +111,7 @@ def _apply_location_to_bundle(bundle: Resource, location: Location, scores: dict
 
 
 def apply_bans(ws: WorkingSet) -> None:
+    """Ban clones from the nodes on which an earlier pass found that they could never start (`graph/futility`)."""
     for name, node in ws.vain:
         clone, place = ws.resource_by_id[name], ws.node_by_name[node]
         adjust(clone, place, -INFINITY)
@@ -114,9 +119,11 @@ def apply_bans(ws: WorkingSet) -> None:
 
 
 def keep_off_remotes(ws: WorkingSet) -> None:
-    """Keep running resources from moving to remote nodes while the cluster is frozen. With the policy freeze a side without quorum goes on
-    with what it has. What it moved to a remote node would live there after it was fenced, and the other side would start it a second
-    time."""
+    """Keep running resources from moving to remote nodes while the cluster is frozen.
+
+    With `no-quorum-policy=freeze`, a partition without quorum keeps running its resources. A resource that it moved to
+    a remote node would survive the fencing of the partition, and the other partition would start a second instance.
+    """
     if ws.has_quorum or ws.quorum_policy is not QuorumPolicy.FREEZE or not is_ours(ws):
         return
     remotes = [node for node in ws.nodes if node.is_remote]
@@ -128,7 +135,7 @@ def keep_off_remotes(ws: WorkingSet) -> None:
 
 
 def apply_shutdown_locks(ws: WorkingSet) -> None:
-    """What ran on a node that was shut down cleanly waits for that node."""
+    """Lock the resources of a cleanly shut down node to that node, and clear expired locks."""
     for rsc, node in ws.extra.get("expired_locks", ()):
         _clear_history(ws, rsc, node)
     if not ws.shutdown_lock:
@@ -138,7 +145,7 @@ def apply_shutdown_locks(ws: WorkingSet) -> None:
 
 
 def _clear_history(ws: WorkingSet, rsc: Resource, node: Node) -> None:
-    """The lock stands in the resource's history on the node."""
+    """Schedule the deletion of the resource's history on the node, which is where the shutdown lock is stored."""
     action = new_action(ws, rsc, op_key(rsc.id, "lrm_delete"), "lrm_delete", node, False)
     action.flags |= ON_DC | RUNNABLE
 
@@ -163,23 +170,25 @@ def _lock(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.lock_node is None:
         return
     if ws.shutdown_lock_ms > 0:
-        ws.recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)  # `note_shutdown_lock` finds it expired then
+        # `note_shutdown_lock` will find the lock expired by then.
+        ws.recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)
     for index in rsc.allowed:
         if index != rsc.lock_node.index:
             rsc.allowed[index] = -INFINITY
     rsc.reasons.append(Reason(Cause.SHUTDOWN_LOCK, None, rsc.lock_node.index, -INFINITY))
 
 
-# Failures that keep a resource from a node.
-# A failed start keeps a resource from its node until somebody cleans up. That is wrong for what waits for something outside the cluster,
-# which is as a rule not there yet after a power cut: a lock service, a power switch, an interface, a shelf of disks. Fencing devices and
-# the agents that come along are therefore tried again after `RETRY_MS`, unless the configuration has a failure-timeout for them.
+# Bans because of failures.
+# Normally a failed start bans a resource from the node until an operator cleans it up. That is wrong for a resource
+# that depends on something outside the cluster, which is often not back yet after a power outage: a lock service, a
+# fence device, a network interface, a disk shelf. Fence devices and the agents shipped with quorate are therefore
+# retried after `RETRY_MS`, unless they have a `failure-timeout`.
 
 RETRY_MS = 30_000
 OWN_PROVIDER, OWN_OTHERS = (
     "quorate",
     (("heartbeat", "makeRAID"),),
-)  # agents that come along under a name that users know
+)  # Agents that quorate ships under a provider and name that users already know.
 
 
 def _is_own(rsc: Resource) -> bool:
@@ -188,10 +197,12 @@ def _is_own(rsc: Resource) -> bool:
 
 
 def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
-    """The time (wall seconds) at which a start that failed on `node` is tried again without anybody's word; 0: never. What else has failed
-    there is forgotten with it, but nothing is while a stop has failed too."""
+    """Return the wall-clock time in seconds at which a failed start on `node` is retried automatically, or 0 for never.
+
+    The retry also clears the resource's other failures on that node. There is no retry if a stop has failed too.
+    """
     if not _is_own(rsc) and not (rsc.is_fencing_device and is_ours(ws)):
-        return 0  # in another manager's configuration its own rules hold
+        return 0  # A CIB from another cluster manager keeps that manager's rules.
     if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured):
         return 0
     name = fail_name(rsc)
@@ -207,8 +218,11 @@ def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
 
 
 def threshold_reached(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | None:
-    """The resource (outermost for anonymous clones) that failed too often on `node` to run there, or None: also where its failed
-    start is forgotten by this very transition."""
+    """Return the resource to ban if `rsc` has reached its migration threshold on `node`, otherwise None.
+
+    For an anonymous clone, the resource to ban is the outermost parent. If a failed start is due for a retry, schedule
+    the clearing of the fail count in this transition and return None.
+    """
     if rsc.migration_threshold == 0 or rsc.failure_ignored:
         return None
     retry_at = _retry_at(ws, rsc, node)
@@ -232,7 +246,7 @@ def clear_fail_count(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> 
 
 
 def apply_fail_limits(ws: WorkingSet) -> None:
-    """Nodes where a resource failed too often are forbidden to it."""
+    """Ban each resource from the nodes on which it has reached its migration threshold."""
     counted: list[Node] = [node for node in ws.nodes if any(name.startswith("fail-count-") for name in node.attributes)]
     if not counted:
         return
@@ -242,22 +256,25 @@ def apply_fail_limits(ws: WorkingSet) -> None:
         forgotten = [action.node for action in rsc.action_by_key.get(f"{rsc.id}_clear_failcount_0", ())]
         for node in counted:
             if node in forgotten:
-                continue  # what is about to be cleared drives nothing away
+                continue  # A fail count that is about to be cleared causes no ban.
             subject = threshold_reached(ws, rsc, node)
             if subject is not None:
                 adjust(subject, node, -INFINITY)
                 subject.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
-# What may run on one node alone, because its agent only fails there since the boot and it cannot be stopped (`facts/unseen`).
-# As a rule a daemon or a mount is not there yet, so the agent is given time. It runs nowhere meanwhile. If the agent goes on failing, and
-# another node could serve with the resource, its node is fenced, as after any failed stop. For one resource that is never more than one
-# node.
+# Unseen resources (`facts/unseen`) that may be running on just one node, where the agent has only failed since boot and
+# the stop fails too.
+# Usually a daemon or a mount is not ready yet, so the agent is given time, and the resource is not started anywhere
+# meanwhile. If the agent keeps failing and another node could run the resource, the node is fenced, as after any failed
+# stop. At most one node is fenced for one resource.
 
 
 def give_up_waiting(ws: WorkingSet) -> None:
-    """Fence a node whose agent goes on failing for a resource that could run elsewhere. This comes when it is known where resources may
-    run, and before they are placed."""
+    """Fence a node whose agent keeps failing for a resource that could run elsewhere.
+
+    Call this after the allowed nodes are known and before resources are assigned.
+    """
     for unseen in all_unseen(ws):
         rsc, node = unseen.rsc, unseen.node
         if (
@@ -269,16 +286,19 @@ def give_up_waiting(ws: WorkingSet) -> None:
         ):
             continue
         if rsc.running_on != [node]:
-            continue  # it would take more than one node; another one may answer soon
+            continue  # More than one node would have to be fenced, and one of them may respond soon.
         is_wanted = rsc.target_role is not Role.STOPPED and all(each.ticket.granted for each in rsc.tickets)
         demand = operation_settings(ws, rsc, node, "stop", 0).on_fail
         if is_wanted and demand is OnFail.FENCE and can_fence(ws, node) and _has_another_place(ws, unseen):
             fence_node(ws, node, say("reasons.resource-failed", resource=rsc.id))
-            rsc.managed, rsc.blocked = True, False  # its end there is that of the node
+            rsc.managed, rsc.blocked = True, False  # Fencing the node stops the resource there.
 
 
 def _has_another_place(ws: WorkingSet, unseen: Unseen) -> bool:
-    """Where the agent has answered that it does not run: elsewhere it would count as running, too."""
+    """Return whether another allowed node has reported the resource as stopped.
+
+    On a node without such a report, the resource would count as running too.
+    """
     rsc = unseen.rsc
     others = [node for node in ws.nodes if node is not unseen.node and node.index in rsc.known_on]
     return any(node_available(node, rsc.allowed.get(node.index, -1)) for node in others)

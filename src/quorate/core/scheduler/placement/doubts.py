@@ -1,11 +1,14 @@
-"""Keeps a service from being started or promoted while another node is in doubt about it (`facts/unseen`).
+"""Keeps a service from being started or promoted while its state on another node is in doubt.
 
-The node in doubt may run an instance that the machine has started by itself. So a plan that starts or promotes the service elsewhere is
-made again with a hold. The hold first keeps the service where it is. If it would still be started there, as after a failure, it keeps it
-stopped. Meanwhile the doubt is ended: by the stop on that node, or by fencing the node if the stop has failed. The next plan has no hold.
+A "doubt" is an unseen resource (`facts/unseen`): its agent has only failed on that node since boot, so the node may be
+running an instance that the operating system started. A transition that starts or promotes the service elsewhere is
+therefore recomputed with a "hold". The first level of hold keeps the service where it is. If it would still be started
+there, as after a failure, the second level keeps it stopped. Meanwhile the doubt is resolved by stopping the resource
+on that node, or by fencing the node if the stop has failed. The next transition has no hold.
 
-The node is also fenced if the agent goes on failing, or if it wants to leave the cluster, which would forget the doubt. An instance that
-runs elsewhere is never stopped for that. Source: docs/decisions/0260-what-a-node-left-holds.md.
+The node is also fenced if the agent keeps failing, or if the node wants to leave the cluster, which would erase the
+record of the doubt. An instance that runs elsewhere is never stopped because of a doubt. Source:
+docs/decisions/0260-what-a-node-left-holds.md.
 """
 
 from __future__ import annotations
@@ -23,13 +26,16 @@ from ..facts.unseen import PATIENCE, Unseen, all_unseen, places_of
 from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
 from ..working_set.terms import Hold
 
-IN_DOUBT = "in-doubt-elsewhere"  # why a node is forbidden
-_GAINS = {"start": "start", "migrate_to": "start", "promote": "promote"}  # operation -> what a hold on it is called
-Holds = Mapping[tuple[str, str], Hold]  # by resource, and "start" or "promote"
+IN_DOUBT = "in-doubt-elsewhere"  # The reason that is recorded for the ban.
+# Maps an operation to the kind of hold that blocks it.
+_GAINS = {"start": "start", "migrate_to": "start", "promote": "promote"}
+Holds = Mapping[tuple[str, str], Hold]  # The key is (resource ID, "start" or "promote").
 
 
 def tightened_holds(ws: WorkingSet, graph: Graph) -> Holds:
-    """Return the holds of this plan, each one step tighter if the graph still starts or promotes what a node is in doubt about."""
+    """Return the current holds, each one level tighter if the graph still starts or promotes a resource that is in
+    doubt.
+    """
     doubts = list(_doubts(ws))
     tighter = dict(ws.holds)
     for action in (action for synapse in graph.synapses for action in synapse.actions) if doubts else ():
@@ -42,7 +48,7 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> Holds:
 
 
 def guard_doubts(ws: WorkingSet) -> None:
-    """Apply the holds, and fence the nodes whose doubt must end. This comes before resources are placed."""
+    """Apply the holds, and fence the nodes whose doubt must be resolved now. Call this before resources are assigned."""
     doubts = list(_doubts(ws))
     for doubt in doubts:
         _hold_starts(ws, doubt.rsc)
@@ -61,14 +67,17 @@ def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> 
 
 
 def is_kept_by_doubt(ws: WorkingSet, node: Node) -> bool:
-    """Return whether the node may not leave the cluster, because it could not stop a service that it is in doubt about."""
+    """Return whether the node may not leave the cluster, because it could not stop a service whose state is in doubt."""
     return any(
         doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
     )
 
 
 def _doubts(ws: WorkingSet) -> Iterator[Unseen]:
-    """Yield the doubts about services that a second instance could harm. A lost node is fenced before any start for its own sake."""
+    """Yield the doubts about services that a second instance could harm.
+
+    Lost nodes are skipped, because they are fenced before any start anyway.
+    """
     for unseen in all_unseen(ws):
         rsc = unseen.rsc
         if (
@@ -109,7 +118,10 @@ def _conflicts(ws: WorkingSet, rsc: Resource, gain: str, name: str) -> bool:
 
 
 def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
-    """Ban the resource where its hold says so. An instance of an anonymous clone may restart in place: that makes no further one."""
+    """Ban the resource from the nodes that its start hold excludes.
+
+    An instance of an anonymous clone may always restart in place, because that adds no instance.
+    """
     hold = ws.holds.get((rsc.id, "start"), Hold.NONE)
     if hold is Hold.NONE:
         return
@@ -124,15 +136,16 @@ def _may_fence(ws: WorkingSet, doubt: Unseen) -> bool:
     on_fail = operation_settings(ws, doubt.rsc, node, "stop", 0).on_fail
     is_demanded = (
         on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest
-    )  # which is how a guest is fenced
+    )  # Restarting its container is how a guest node is fenced.
     return is_demanded and doubt.cannot_stop and doubt.managed and not node.maintenance and can_fence(ws, node)
 
 
 def _must_fence(ws: WorkingSet, doubt: Unseen, doubts: list[Unseen]) -> bool:
-    """Return whether the doubt cannot wait any longer.
+    """Return whether the doubt must be resolved by fencing now.
 
-    A fencing that costs the quorum stops all services until the node has booted. It is the last resort, for a service that is held,
-    and only if one fencing frees it."""
+    Fencing that loses quorum stops all services until the node has rebooted. It is the last resort, used only for a
+    service that is on hold and only if fencing a single node releases it.
+    """
     if doubt.node.shutdown:
         return True
     nodes = {other.node.index for other in doubts if strip_instance(other.rsc.id) == strip_instance(doubt.rsc.id)}
@@ -144,7 +157,9 @@ def _must_fence(ws: WorkingSet, doubt: Unseen, doubts: list[Unseen]) -> bool:
 
 
 def _keeps_quorum(ws: WorkingSet, fenced: set[int]) -> bool:
-    """Return whether the members that are left after fencing the nodes with these indexes may go on. One of two nodes may."""
+    """Return whether the cluster can continue after fencing the nodes with these indexes. One node of a two-node
+    cluster can.
+    """
     members = [node for node in ws.nodes if not node.is_remote_or_guest]
     if not any(node.index in fenced for node in members):
         return True

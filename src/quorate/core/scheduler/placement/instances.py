@@ -1,4 +1,8 @@
-"""Instances of clones and bundles: which comes first, how many go where, and which is the neighbour of what."""
+"""Assigns the instances of clones and bundles to nodes.
+
+The module sorts the instances, spreads them within the total and per-node limits, and finds the instance that shares a
+node with another resource for interleaving.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ def _did_fail(instance: Resource) -> bool:
 
 
 def compare_instances(ws: WorkingSet, a: Resource, b: Resource) -> int:
+    """Compare two instances for the order of assignment. The result is negative if `a` goes first."""
     one, count_one, _ = active_node(a)
     two, count_two, _ = active_node(b)
     if count_one > 0 and count_two > 0 and count_one != count_two:
@@ -57,7 +62,7 @@ def compare_instances(ws: WorkingSet, a: Resource, b: Resource) -> int:
     failed_one, failed_two = _did_fail(a), _did_fail(b)
     if failed_one != failed_two:
         return 1 if failed_one else -1
-    # those whose colocated resources like their node better come first
+    # The instance whose colocated resources give its node the higher score goes first.
     return _cmp(_colocated_score(ws, b, two), _colocated_score(ws, a, one)) or compare_numbers(a, b)
 
 
@@ -66,7 +71,7 @@ def compare_numbers(a: Resource, b: Resource) -> int:
 
 
 def _colocated_score(ws: WorkingSet, rsc: Resource, node: Node) -> int:
-    """What colocations make of the node on which an instance is."""
+    """Return the score that the instance's colocations give to its current node."""
     work = {node.index: 0}
     for constraint in this_with(rsc):
         merged = add_colocated_scores(ws, constraint.primary, rsc, work, constraint, constraint.score / INFINITY, 0)
@@ -88,6 +93,11 @@ def assign_instances(
     max_total: int,
     max_per_node: int,
 ) -> None:
+    """Assign up to `max_total` instances, at most `max_per_node` on each node.
+
+    The first pass keeps active instances on their current nodes, up to an even share per node. The second pass assigns
+    the rest.
+    """
     counts = collective.counts
     counts.clear()
     available = 0
@@ -123,6 +133,9 @@ def forbid_everywhere(rsc: Resource) -> None:
 
 
 def _preferred_node(collective: Resource, instance: Resource, optimal: int) -> Node | None:
+    """Return the instance's current node if the instance is healthy and the node is available and has fewer than
+    `optimal` instances.
+    """
     if not instance.running_on and not any(child.running_on for child in instance.children):
         return None
     if not instance.provisional or instance.failed:
@@ -155,7 +168,9 @@ def _assign_early(
     max_per_node: int,
     available: int,
 ) -> bool:
-    """Keep an instance where it is when its node would get one of the `available` instances at all."""
+    """Assign an instance to its current node if that node would get one of the `available` remaining instances. Return
+    whether it did.
+    """
     score = instance.allowed.get(current.index)
     if score is None or score < 0 or not node_available(current):
         return False
@@ -216,12 +231,16 @@ def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, m
 
 
 def find_compatible_instance(ws: WorkingSet, match: Resource, collective: Resource, current: bool) -> Resource | None:
-    """The instance of `collective` that shares a node with `match`; with one that it may take, while it has none."""
+    """Return the instance of `collective` that shares a node with `match`.
+
+    If `match` has no node yet, try its allowed nodes, best first. `current` selects the current nodes instead of the
+    assigned ones.
+    """
     instances = instances_of(collective)
     node = sole_node(match, current)
     if node is not None and node.is_bundle_node and collective.kind is ResourceVariant.BUNDLE:
         assert node.remote_resource is not None and node.remote_resource.container is not None
-        node = sole_node(node.remote_resource.container, current)  # containers share a host
+        node = sole_node(node.remote_resource.container, current)  # Compare the containers' hosts.
     if node is not None:
         return _instance_on(instances, node, current)
     for index in assignment.sort_nodes(ws, list(match.allowed), match.allowed, None):
@@ -239,6 +258,7 @@ def _instance_on(instances: list[Resource], node: Node, current: bool) -> Resour
 
 
 def place_all(ws: WorkingSet, rsc: Resource) -> None:
+    """Assign every primitive in a collective to no node, which stops it."""
     for child in rsc.children:
         if child.children:
             place_all(ws, child)
@@ -252,7 +272,10 @@ def keep_matching(
     constraint: Colocation,
     values: dict[str | None, int],
 ) -> None:
-    """Keep only the nodes whose attribute matches one of `values`. Their scores grow by what the primary had there."""
+    """Ban the dependent from every node whose colocation attribute is not a key of `values`.
+
+    On the other nodes, add the corresponding value, which is the primary's score there.
+    """
     allowed = dependent.allowed
     for index in allowed:
         value = colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent)

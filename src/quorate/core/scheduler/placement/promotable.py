@@ -1,8 +1,9 @@
-"""Promotable clones as elections: instances stand with a chance, are ranked, and take the seats there are.
+"""Chooses which instances of a promotable clone are promoted.
 
-An instance's chance is what its agent gave the node (the promotion score, summed over a group's members), moved by locations and
-colocations of the promoted role. Its rank adds what else speaks for its node: whoever wants to be with a promoted instance.
-Seats are limited for the clone (promoted-max) and for each node (promoted-node-max).
+An instance's promotion priority starts as the promotion score that its agent set on the node (summed over the members
+of a group). Location and colocation constraints for the promoted role then adjust it. Its rank (`sort_index`) adds the
+node preferences of the resources that are colocated with the promoted role. Instances are promoted in order of rank, up
+to `promoted-max` for the clone and `promoted-node-max` for each node.
 """
 
 from __future__ import annotations
@@ -33,12 +34,15 @@ from .colocations import (
 from .doubts import is_promotion_held
 from .instances import compare_instances, keep_matching
 
-NO_CHANCE = -1  # where nothing speaks for a promotion, nothing is promoted
+NO_CHANCE = -1  # An instance without a promotion score is not promoted by default.
 
 
 def prefer_promising_nodes(ws: WorkingSet, clone: Resource) -> None:
-    """Instances go where they may be promoted: before they are placed, promotion scores count as wishes for nodes, and the
-    best of them as the instance's priority among its siblings. Counted once, however often the clone is placed."""
+    """Make instances prefer the nodes on which they can be promoted. Call this before they are assigned.
+
+    Positive promotion scores are added to the node scores, and the highest one becomes the instance's priority among
+    its siblings. This happens only once, however often the clone is assigned.
+    """
     info = _info(clone)
     if info.added_promotion_scores:
         return
@@ -53,7 +57,7 @@ def prefer_promising_nodes(ws: WorkingSet, clone: Resource) -> None:
 
 
 def agents_score(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
-    """The promotion score that stands on `node` for the resource, None when none does."""
+    """Return the resource's promotion score on `node`, or None if it has none."""
     if rsc.children:
         given = [score for member in rsc.children if (score := agents_score(ws, member, node)) is not None]
         return sum(given) if given else None
@@ -61,7 +65,7 @@ def agents_score(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
         return None
     names = [rsc.history_id]
     if not rsc.unique:
-        names.append(strip_instance(rsc.id))  # as agents call it that no history has named yet
+        names.append(strip_instance(rsc.id))  # The name that agents use while the instance has no history yet.
     for name in names:
         text = attribute_of(node, f"master-{name}", rsc)
         if text is not None:
@@ -70,7 +74,9 @@ def agents_score(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
 
 
 def _is_believed(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    """A score is believed where the state is known; while it is known nowhere, everywhere."""
+    """Return whether the promotion score on `node` counts: the resource's state must be known there, or not be known
+    anywhere.
+    """
     if not rsc.unique:
         active, known = _alike(ws, rsc)
         here = active.get(node.index)
@@ -81,7 +87,9 @@ def _is_believed(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def _alike(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resource], set[int]]:
-    """The instances that cannot be told from `rsc`: which of them is active on each node, and the nodes where their state is known."""
+    """Return, for the anonymous instances equivalent to `rsc`, the active one by node index, and the nodes where their
+    state is known.
+    """
     clone, name = rsc.top, strip_instance(rsc.id)
     tables: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
     found = tables.get((clone.index, name))
@@ -111,16 +119,16 @@ def _info(clone: Resource) -> CloneInfo:
 
 
 def _role(rsc: Resource, current: bool) -> Role:
-    """The highest role among the primitives, now or next."""
+    """Return the highest current role (if `current`) or next role among the resource's primitives."""
     return max((part.role if current else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
 
 
 class _Seats(msgspec.Struct):
-    """How many promoted instances there may still be, in all and on each node."""
+    """Tracks how many more instances may be promoted, in total and on each node."""
 
     free: int
     per_node: int
-    taken: dict[int, int] = msgspec.field(default_factory=dict)
+    taken: dict[int, int] = msgspec.field(default_factory=dict)  # Promoted instances by node index.
 
     def are_left_on(self, node: Node) -> bool:
         return self.taken.get(node.index, 0) < self.per_node
@@ -131,7 +139,7 @@ class _Seats(msgspec.Struct):
 
 
 def elect(ws: WorkingSet, clone: Resource) -> None:
-    """Decide which of the placed instances are promoted."""
+    """Decide which of the assigned instances are promoted."""
     info = _info(clone)
     clone.counts = dict.fromkeys(clone.allowed, 0)
     for instance in clone.children:
@@ -158,7 +166,9 @@ def elect(ws: WorkingSet, clone: Resource) -> None:
 
 
 def _stand(ws: WorkingSet, clone: Resource, instance: Resource) -> None:
-    """The instance's chance: its score, then locations and colocations of the promoted role."""
+    """Compute the instance's promotion priority from its promotion score and the locations and colocations of the
+    promoted role.
+    """
     if _role(instance, True) is Role.STARTED:
         for part in (instance, *_primitives(instance)):
             part.role = Role.UNPROMOTED if part.role is Role.STARTED else part.role
@@ -181,8 +191,11 @@ def _stand(ws: WorkingSet, clone: Resource, instance: Resource) -> None:
 
 
 def _rank(ws: WorkingSet, clone: Resource) -> None:
-    """Chances and the wishes of those who want to be with a promoted instance meet in the clone's scores of nodes; these
-    are the instances' ranks. Equals: the higher present role first."""
+    """Sort the clone's instances by rank, best first. On a tie, the higher current role wins.
+
+    An instance's rank is the clone's score on its node, after adding the promotion priorities and the preferences of
+    the resources colocated with the promoted role.
+    """
     clone.merging = True
     hopeful = [
         (instance, node)
@@ -207,7 +220,7 @@ def _rank(ws: WorkingSet, clone: Resource) -> None:
         constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby)
         for constraint in clone.tickets
     ):
-        clone.allowed = dict.fromkeys(clone.allowed, -INFINITY)  # nothing is promoted without the ticket
+        clone.allowed = dict.fromkeys(clone.allowed, -INFINITY)  # Nothing is promoted without the ticket.
     for instance, node in hopeful:
         instance.sort_index = clone.allowed.get(node.index, 0)
     for instance in clone.children:
@@ -223,7 +236,10 @@ def _rank(ws: WorkingSet, clone: Resource) -> None:
 
 
 def _may_hold(rsc: Resource, clone: Resource, seats: _Seats) -> bool:
-    """Whether the instance, and every member of it, can be promoted where it will be. What is not managed only stays so."""
+    """Return whether the instance and all its members can be promoted on their assigned node.
+
+    An unmanaged instance qualifies only if it is promoted already.
+    """
     node = sole_node(rsc, False)
     if (
         node is None
@@ -237,7 +253,7 @@ def _may_hold(rsc: Resource, clone: Resource, seats: _Seats) -> bool:
 
 
 def _can_host(node: Node) -> bool:
-    """Available; a guest only while its container is not on its way down."""
+    """Return whether the node is available. A guest node is not if its container is going to stop."""
     if not node_available(node):
         return False
     container = node.remote_resource.container if node.is_guest and node.remote_resource is not None else None
@@ -245,12 +261,12 @@ def _can_host(node: Node) -> bool:
 
 
 def _is_frozen(ws: WorkingSet, instance: Resource) -> bool:
-    """Whether an instance may not be promoted because the cluster is frozen: without quorum and frozen, nobody gains a role."""
+    """Return whether `no-quorum-policy=freeze` forbids promoting the instance because the partition has no quorum."""
     return instance.role < Role.PROMOTED and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE
 
 
 def _settle(rsc: Resource, role: Role, why: str) -> None:
-    """Write the outcome down, for an instance and its members; what was decided before the election stays promoted or not."""
+    """Set the next role of an instance and its members. A promotion does not override a next role that was set earlier."""
     if role is not Role.PROMOTED:
         if sole_node(rsc, False) is None:
             set_next_role(rsc, Role.STOPPED, "has no node")
@@ -263,7 +279,9 @@ def _settle(rsc: Resource, role: Role, why: str) -> None:
 
 
 def _in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource, str | None]]:
-    """Instances that will have the role that the constraint asks for, with their node's value of its attribute."""
+    """Yield each instance that will have the constraint's primary role, with its node's value of the colocation
+    attribute.
+    """
     for instance in clone.children:
         node = sole_node(instance, False)
         if node is not None and _role(instance, False) is constraint.primary_role:
@@ -271,10 +289,11 @@ def _in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource
 
 
 def attract(ws: WorkingSet, clone: Resource, dependent: Resource, constraint: Colocation) -> None:
-    """Apply a colocation with a role of a promotable clone, before the dependent is placed. Nodes that match an instance in the role
-    attract it, or are the only ones left.
+    """Apply a colocation with a role of a promotable clone, before the dependent is assigned.
 
-    One promotable clone with another by the promoted role is let in everywhere: it must start before it is promoted.
+    Nodes that match an instance in that role get the colocation's score. If the colocation is mandatory, all other
+    nodes are banned. The exception is a colocation of one promoted role with another: the dependent may run anywhere,
+    because it must start before it can be promoted.
     """
     values: dict[str | None, int] = {}
     for instance, value in _in_role(clone, constraint):
@@ -291,7 +310,10 @@ def attract(ws: WorkingSet, clone: Resource, dependent: Resource, constraint: Co
 
 
 def weigh(clone: Resource, dependent: Resource, constraint: Colocation) -> None:
-    """Once it is placed: its chance grows where the clone has the role, and ends where it must have it and has not."""
+    """Apply a colocation with a role of a promotable clone to the promotion priority of an assigned dependent.
+
+    Add the score if the clone has that role on a matching node. Otherwise a mandatory colocation forbids the promotion.
+    """
     here = sole_node(dependent, False)
     if here is None:
         return

@@ -1,4 +1,6 @@
-"""Utilization: what resources need and what nodes have left."""
+"""Utilization-based placement: tracks the remaining capacity of nodes and bans the nodes on which a resource does not
+fit.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +18,7 @@ def _tell(ws: WorkingSet, resource: str | None, node: Node, comment: str, amount
 
 
 def tell_capacities(ws: WorkingSet, comment: str) -> None:
+    """Record every node's current capacity under the label `comment`, if utilization output was requested."""
     for node in ws.ordered_nodes if ws.rooms is not None else ():
         _tell(ws, None, node, comment, node.capacity)
 
@@ -27,7 +30,7 @@ def prepare(ws: WorkingSet) -> None:
 
 
 def compare_capacity(a: Node, b: Node) -> int:
-    """Fewer than zero when `a` has more to spare."""
+    """Compare the remaining capacity of two nodes. The result is negative if `a` has more."""
     result = 0
     for name, value in a.capacity.items():
         other = b.capacity.get(name, 0)
@@ -69,7 +72,7 @@ def _fits(node: Node, needs: dict[str, int]) -> bool:
 def colocated_resources(
     rsc: Resource, origin: Resource | None = None, found: list[Resource] | None = None
 ) -> list[Resource]:
-    """`rsc` and everything that mandatory colocations would put on its node."""
+    """Return `rsc` and all resources that mandatory colocations would put on its node."""
     origin = rsc if origin is None else origin
     found = [] if found is None else found
     if rsc in found:
@@ -93,14 +96,14 @@ def colocated_resources(
         if dependent is origin or constraint.score < INFINITY:
             continue
         if rsc.kind is ResourceVariant.CLONE and dependent.kind is not ResourceVariant.CLONE:
-            continue  # with which instance is not known
+            continue  # It is not known which instance the dependent would join.
         if effect_of(dependent, rsc, constraint, True) == Effect.LOCATION:
             colocated_resources(dependent, origin, found)
     return found
 
 
 def _add_needs(rsc: Resource, listed: list[Resource], needs: dict[str, int]) -> None:
-    """Add what `rsc` will take on one node, members that are listed themselves left out."""
+    """Add to `needs` the capacity that `rsc` will use on one node. Skip the members that are in `colocated` themselves."""
     if not rsc.provisional:
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:
@@ -125,7 +128,11 @@ def _add_needs(rsc: Resource, listed: list[Resource], needs: dict[str, int]) -> 
 
 
 def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
-    """Forbid the nodes without room. Returns the emptiest node when none has room for all that is colocated."""
+    """Ban the resource from the nodes that lack capacity.
+
+    If no node can hold the resource together with everything colocated with it, check only its own utilization and
+    return the node with the most free capacity. Otherwise return None.
+    """
     if ws.placement_strategy == "default":
         return None
     listed = colocated_resources(rsc)

@@ -1,10 +1,10 @@
-"""What the scheduler knows: configuration and status unpacked into nodes, resources, tickets and failures.
+"""The scheduler's data model: the CIB's configuration and status, unpacked into nodes, resources, tickets and failures.
 
-`unpack` fills a `WorkingSet` from a CIB; the monitor renders it as it stands then; the scheduler goes on to write its
-decisions into the same objects (assignment, actions). Nothing here decides anything.
+`unpack` fills a `WorkingSet` from a CIB. The status display renders it in that state; the scheduler continues and
+writes its decisions (assignments and actions) into the same objects. This module makes no decisions itself.
 
-Tables are indexed by number: `Node.index` in `WorkingSet.nodes`; placement scores are `dict[node index, score]`, where a
-node that is absent was never allowed (asymmetric clusters).
+Nodes are referred to by `Node.index`, their position in `WorkingSet.nodes`. Placement scores are a `dict[node index,
+score]`. A node that is missing from such a table was never allowed, as happens in asymmetric clusters.
 """
 
 from __future__ import annotations
@@ -39,43 +39,44 @@ DEFAULT_TIMEOUT_MS = 20_000
 
 
 class OperationSettings(msgspec.Struct, kw_only=True):
-    """`meta` is what goes into the graph as CRM_meta_* (milliseconds already)."""
+    """The effective settings of one operation of a resource."""
 
+    # Goes into the graph as `CRM_meta_*`. Times are already in milliseconds.
     meta: dict[str, str] = msgspec.field(default_factory=dict)
     timeout_ms: int = DEFAULT_TIMEOUT_MS
     on_fail: OnFail = OnFail.RESTART
-    on_fail_set: bool = False
+    on_fail_set: bool = False  # `on-fail` is configured explicitly.
     role_after_failure: Role = Role.STARTED
     extra: dict[str, str] = msgspec.field(default_factory=dict)  # parameters for this operation only
 
 
 class Node(msgspec.Struct, eq=False, kw_only=True):
-    """A cluster, remote or guest node, with what the status section says of it."""
+    """A cluster, remote or guest node, with its state from the status section."""
 
     index: int
     id: str  # uuid in the CIB: <node id=...>
     name: str
     kind: NodeKind = NodeKind.CLUSTER
-    configured: bool = True  # False: only the status section knows it
+    configured: bool = True  # False if the node appears only in the status section.
 
     online: bool = False
-    unclean: bool = False  # must be fenced before anything it may hold moves
-    exclusive: bool = False  # a bundle's: for what runs inside only
-    unseen: bool = True  # the status section has nothing of it
-    pending: bool = False  # is joining
-    shutdown: bool = False  # asked to leave
+    unclean: bool = False  # Must be fenced before any resource that it may be running can move.
+    exclusive: bool = False  # A bundle node, which runs only the bundled resource.
+    unseen: bool = True  # The status section has no entry for the node.
+    pending: bool = False  # The node is joining the cluster.
+    shutdown: bool = False  # The node has requested a shutdown.
     expected_up: bool = False
     standby: bool = False
     standby_onfail: bool = False
-    is_updated: bool = False  # an update has put it into standby
+    is_updated: bool = False  # A rolling update has put the node in standby.
     maintenance: bool = False
-    unpacked: bool = False  # its history was read
+    unpacked: bool = False  # The node's resource history has been unpacked.
     is_dc: bool = False
     discovery_enabled: bool = True  # resource-discovery-enabled attribute of remote nodes
     remote_was_fenced: bool = False
     remote_requires_reset: bool = False
     remote_maintenance: bool = False
-    shutdown_time: int = 0  # wall seconds
+    shutdown_time: int = 0  # Wall-clock seconds.
     feature_set: str | None = None
 
     attributes: dict[str, str] = msgspec.field(default_factory=dict)
@@ -87,7 +88,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     assigned: list[Resource] = msgspec.field(default_factory=list)
     fail_counts: dict[str, int] = msgspec.field(default_factory=dict)  # attribute name -> raw value, for tools
     capacity: dict[str, int] = msgspec.field(default_factory=dict)  # utilization left during assignment
-    priority: int = 0  # sum of the priorities of what runs here (priority-fencing-delay)
+    priority: int = 0  # The sum of the priorities of the resources running here, for `priority-fencing-delay`.
     health: int = 0
     base_score: int = 0
 
@@ -97,7 +98,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
 
     @property
     def is_guest(self) -> bool:
-        """Hosted by a resource of the cluster (its connection has a container)."""
+        """Whether the node is hosted by a cluster resource, that is, its connection resource has a container."""
         return (
             self.kind is NodeKind.REMOTE
             and self.remote_resource is not None
@@ -121,7 +122,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
 
 
 class Operation(msgspec.Struct, eq=False):
-    """One entry of a resource's operation history (lrm_rsc_op), as it was read."""
+    """One entry of a resource's operation history (`lrm_rsc_op`)."""
 
     id: str
     key: str
@@ -136,7 +137,7 @@ class Operation(msgspec.Struct, eq=False):
     target_rc: int = -1
     expected_rc: int = -1
     exit_reason: str = ""
-    last_change: int | None = None  # wall seconds; None when the entry has none
+    last_change: int | None = None  # Wall-clock seconds, or None if the entry has no time.
     failed: bool = False
     expired: bool = False
 
@@ -150,19 +151,19 @@ class Ticket(msgspec.Struct, eq=False, kw_only=True):
 
 
 class BundleReplica(msgspec.Struct, eq=False, kw_only=True):
-    """One replica of a bundle: the resources that Pacemaker implies for it."""
+    """One replica of a bundle, with the implicit resources that Pacemaker creates for it."""
 
     offset: int
     ip: Resource | None = None
     container: Resource
     remote: Resource | None = None  # the connection to the guest node inside
-    child: Resource | None = None  # the instance of what runs inside
+    child: Resource | None = None  # The instance of the bundled resource.
     node: Node | None = None  # the guest node
     ip_address: str | None = None
 
 
 class BundleInfo(msgspec.Struct, eq=False, kw_only=True):
-    """The bundle element's own settings."""
+    """The settings of a `<bundle>` element, and its replicas."""
 
     agent: str  # docker, podman
     image: str
@@ -201,23 +202,23 @@ class CloneInfo(msgspec.Struct, eq=False, kw_only=True):
 
 
 class ConfiguredOperation(msgspec.Struct, eq=False):
-    """An `<op>` of a resource, read once: the passes ask for it again and again."""
+    """An `<op>` element of a resource. It is parsed once, because the scheduler's passes look it up repeatedly."""
 
     xml: etree._Element
     name: str | None
     interval_ms: int
     enabled: bool
-    role: Role  # UNKNOWN also for what is not a role
+    role: Role  # UNKNOWN if the role is missing or invalid.
 
 
 class Resource(msgspec.Struct, eq=False):
-    """A resource of any variant. Instances of clones are resources of their own, children of the clone."""
+    """A resource of any variant. Each clone instance is a separate resource and a child of the clone."""
 
     index: int
     kind: ResourceVariant
-    id: str  # unique here: instances carry ":N"
-    history_id: str  # as the status section and agents know it (anonymous instances have no number)
-    xml: etree._Element  # template applied; attribute sets and operations as configured
+    id: str  # Unique in the working set: clone instances have the suffix ":N".
+    history_id: str  # The ID in the status section and for agents. Anonymous instances have no suffix.
+    xml: etree._Element  # The configured element, with its template applied.
 
     parent: Resource | None = None
     children: list[Resource] = msgspec.field(default_factory=list)
@@ -270,16 +271,18 @@ class Resource(msgspec.Struct, eq=False):
     next_role_reason: str | None = None
     running_on: list[Node] = msgspec.field(default_factory=list)
     known_on: dict[int, Node] = msgspec.field(default_factory=dict)
-    is_looked_for: bool = False  # a probe of it is under way on a node that is online
+    is_looked_for: bool = False  # A probe is in flight on an online node.
     pending_task: str | None = None  # "Starting", "Promoting", ... for display
     pending_node: Node | None = None
     pending_action: str | None = None  # task name
     lock_node: Node | None = None
     lock_time: int = 0
-    partial_source: Node | None = None  # live migration under way
+    partial_source: Node | None = None  # Set while a live migration is in progress.
     partial_target: Node | None = None
-    dangling: list[Node] = msgspec.field(default_factory=list)  # migrated away or failed there: needs a stop
-    container: Resource | None = None  # the resource that holds this one (guest's connection)
+    # Nodes that still need a stop, because the resource migrated away or failed there.
+    dangling: list[Node] = msgspec.field(default_factory=list)
+    # The resource that contains this one, as a VM contains its guest connection.
+    container: Resource | None = None
     fillers: list[Resource] = msgspec.field(default_factory=list)  # resources inside this one
     operations: list[Operation] = msgspec.field(default_factory=list)
     # last failure seen, for tools
@@ -294,7 +297,9 @@ class Resource(msgspec.Struct, eq=False):
     allowed: dict[int, int] = msgspec.field(default_factory=dict)  # node index -> score
     discovery: dict[int, Discovery] = msgspec.field(default_factory=dict)
     locations: list[Location] = msgspec.field(default_factory=list)
+    # Colocations in which this resource is the dependent.
     this_with: list[Colocation] = msgspec.field(default_factory=list)
+    # Colocations in which this resource is the primary.
     with_this: list[Colocation] = msgspec.field(default_factory=list)
     tickets: list[TicketConstraint] = msgspec.field(default_factory=list)
     this_with_cache: list[Colocation] | None = None
@@ -302,11 +307,11 @@ class Resource(msgspec.Struct, eq=False):
 
     # decisions
     provisional: bool = True  # not yet assigned
-    assigning: bool = False
-    merging: bool = False
+    assigning: bool = False  # Guards against recursion during assignment.
+    merging: bool = False  # Guards against recursion while colocated scores are merged.
     assigned: Node | None = None
     assigned_score: int = 0
-    sort_index: int = 0
+    sort_index: int = 0  # A clone instance's rank for promotion.
     counts: dict[int, int] = msgspec.field(default_factory=dict)  # clone: instances per node while assigning
     actions: list[Action] = msgspec.field(default_factory=list)
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
@@ -316,7 +321,9 @@ class Resource(msgspec.Struct, eq=False):
 
     @property
     def top(self) -> Resource:
-        """The outermost collective this belongs to, a bundle excluded (a bundle's child clone stands for itself)."""
+        """The outermost ancestor below any bundle, or the resource itself. For a bundled resource this is the bundle's
+        implicit clone.
+        """
         rsc = self
         while rsc.parent is not None and rsc.parent.kind is not ResourceVariant.BUNDLE:
             rsc = rsc.parent
@@ -344,16 +351,16 @@ class Resource(msgspec.Struct, eq=False):
 
     @property
     def agent(self) -> str:
-        """class[:provider]:type as tools print it."""
+        """The agent as `class[:provider]:type`."""
         parts = (self.agent_class, self.agent_provider, self.agent_type)
         return ":".join(part for part in parts if part)
 
     def fail(self) -> None:
-        """Mark it as failed, and to be stopped for that."""
+        """Mark the resource as failed, so that it is stopped."""
         self.failed = self.stop_on_failure = True
 
     def leave_alone(self) -> None:
-        """Block it: nothing is done with it."""
+        """Mark the resource as blocked and unmanaged, so that no action is scheduled for it."""
         self.managed, self.blocked = False, True
 
     def __repr__(self) -> str:
@@ -361,34 +368,35 @@ class Resource(msgspec.Struct, eq=False):
 
 
 class Message(msgspec.Struct, kw_only=True):
-    """Something a user should know about the input. `code` is stable. A text in place of a sentence comes from
-    `model`."""
+    """A diagnostic for the user about the scheduler's input."""
 
     level: str  # "error", "warning", "info"
-    code: str
-    said: Said
-    place: str | None = None
+    code: str  # A stable identifier.
+    said: Said  # The localized message, or plain text if it comes from `model`.
+    place: str | None = None  # The ID of the object that the message is about.
 
     @property
     def text(self) -> str:
-        """English."""
+        """The message in English."""
         return in_words(self.said)
 
 
 class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
-    """Everything unpacked. `now` is wall seconds of the run."""
+    """The unpacked CIB, and all decisions of one scheduler run."""
 
-    now: int
+    now: int  # The time of the run, in wall-clock seconds.
     cib: etree._Element
     options: ClusterOptions = DEFAULTS
-    options_set: dict[str, str] = msgspec.field(default_factory=dict)  # as written, only those the configuration sets
+    # The raw values of the options that the configuration sets.
+    options_set: dict[str, str] = msgspec.field(default_factory=dict)
     nodes: list[Node] = msgspec.field(default_factory=list)
-    ordered_nodes: list[Node] = msgspec.field(default_factory=list)  # by name, numbers in it as numbers
+    # Sorted by name, with embedded numbers compared numerically.
+    ordered_nodes: list[Node] = msgspec.field(default_factory=list)
     node_by_name: ByNodeName[Node] = msgspec.field(default_factory=ByNodeName)
     node_by_id: dict[str, Node] = msgspec.field(default_factory=dict)
     resources: list[Resource] = msgspec.field(
         default_factory=list
-    )  # top level, configured order, removed ones at the end
+    )  # The top-level resources in configuration order, followed by the removed ones.
     resource_by_id: dict[str, Resource] = msgspec.field(default_factory=dict)  # every resource, by id
     all_resources: list[Resource] = msgspec.field(default_factory=list)
     tickets: dict[str, Ticket] = msgspec.field(default_factory=dict)
@@ -436,29 +444,35 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # decisions
     actions: list[Action] = msgspec.field(default_factory=list)
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
-    score_lines: list[str] | None = None  # filled when asked for
-    ledger: Ledger | None = None  # filled when asked for
-    rooms: list[Room] | None = None  # what utilization each takes and leaves, filled when asked for
+    score_lines: list[str] | None = None  # None unless scores were requested.
+    ledger: Ledger | None = None  # None unless explanations were requested.
+    rooms: list[Room] | None = None  # None unless utilization output was requested.
     next_action_id: int = 1
     early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(
         default_factory=list
-    )  # asked for by the status
-    acting: bool = False  # unpacking is over: demands become actions at once
+    )  # Actions requested while the status was unpacked, as (task, resource, node, detail).
+    acting: bool = False  # Unpacking has finished, so requested actions are created immediately.
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
     extra: dict[str, Any] = msgspec.field(default_factory=dict)
-    undefended: bool = False  # two nodes, no fencing, no arbiter: nothing exclusive is started (`defence`)
-    refused: set[int] = msgspec.field(default_factory=set)  # indexes of resources that are not begun for that reason
-    vain: tuple[tuple[str, str], ...] = ()  # (clone, node): where its instances would wait for ever (`futility`)
-    holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)  # by resource, and "start" or "promote"
+    # Two nodes without fencing or an arbiter (tie-breaker): no exclusive resource is started (`defence`).
+    undefended: bool = False
+    # Indexes of the resources that are not started for that reason.
+    refused: set[int] = msgspec.field(default_factory=set)
+    # (clone, node) pairs where an instance would wait forever (`futility`).
+    vain: tuple[tuple[str, str], ...] = ()
+    # The key is (resource ID, "start" or "promote"). See `placement/doubts`.
+    holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)
 
     def recheck(self, at: int | None) -> None:
-        """The outcome may change at wall second `at`; the earliest such moment is kept."""
+        """Request another scheduler run at wall-clock second `at`, when the result may change. The earliest future time
+        wins.
+        """
         if at is not None and at > self.now and (self.recheck_at is None or at < self.recheck_at):
             self.recheck_at = at
 
     def ticket(self, identifier: str) -> Ticket:
-        """The ticket, also one of which only a constraint tells."""
+        """Return the ticket with this ID. Create it if it is new, as when only a constraint mentions it."""
         found = self.tickets.get(identifier)
         if found is None:
             found = self.tickets[identifier] = Ticket(id=identifier)
@@ -469,14 +483,16 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
 
 
 class Relation(msgspec.Struct, eq=False):
-    """One end of an order: `action` is the other end's; `flags` may lose or change what was `asked`."""
+    """One end of an ordering between two actions."""
 
-    action: Action
-    flags: int
-    asked: int
+    action: Action  # The action at the other end.
+    flags: int  # The current flags, which later stages may change or clear.
+    asked: int  # The flags with which the ordering was created.
 
 
 class Action(msgspec.Struct, eq=False):
+    """An action that the scheduler has created. It goes into the transition graph if it is required and runnable."""
+
     id: int
     task: str
     key: str
@@ -485,18 +501,18 @@ class Action(msgspec.Struct, eq=False):
     flags: int = RUNNABLE
     settings: OperationSettings | None = None
     meta: dict[str, str] = msgspec.field(default_factory=dict)
-    extra: dict[str, str] = msgspec.field(default_factory=dict)  # parameters of the cluster's own
+    extra: dict[str, str] = msgspec.field(default_factory=dict)  # Parameters that the cluster adds itself.
     before: list[Relation] = msgspec.field(default_factory=list)
     after: list[Relation] = msgspec.field(default_factory=list)
     related: dict[int, tuple[Relation, ...]] = msgspec.field(
         default_factory=dict
-    )  # id of what follows -> its `before` entries
+    )  # Maps the ID of a later action to its `before` entries for this action.
     reason: Said | None = None
     cancel_task: str | None = None
     runnable_before: int = 0
     required_runnable_before: int = 0
     synapse_priority: int = 0
-    load_node: Node | None = None  # the node whose room a gate stands for
+    load_node: Node | None = None  # The node of a `load_stopped` pseudo-action.
 
     @property
     def optional(self) -> bool:
@@ -511,11 +527,13 @@ class Action(msgspec.Struct, eq=False):
         return bool(self.flags & PSEUDO)
 
     def require(self, reason: str | None = None) -> None:
+        """Make the action mandatory."""
         self.flags &= ~OPTIONAL
         if reason is not None and self.reason is None:
             self.reason = reason
 
     def block(self, reason: str | None = None) -> None:
+        """Make the action unrunnable."""
         self.flags &= ~RUNNABLE
         if reason is not None and self.reason is None:
             self.reason = reason
@@ -549,7 +567,7 @@ class Colocation(msgspec.Struct, eq=False):
 
 
 class Ordering(msgspec.Struct, eq=False):
-    """`first` before `then`: each side is an action, or a resource with an operation key."""
+    """An ordering of `first` before `then`. Each end is either an action, or a resource with an operation key."""
 
     first_rsc: Resource | None
     first_key: str | None
@@ -570,13 +588,12 @@ class TicketConstraint(msgspec.Struct, eq=False):
 
 
 class Room(NamedTuple):
-    """A line for who asks about utilization: the capacity of a node, or what a resource takes of it. `position` is the
-    number of score lines before it."""
+    """One line of utilization output: a node's capacity, or the amount that a resource uses on the node."""
 
-    position: int
+    position: int  # The number of score lines that precede this line.
     resource: str | None
     node: str
-    comment: str  # of a capacity: Original, Remaining
+    comment: str  # "Original" or "Remaining" for a capacity line.
     amounts: tuple[tuple[str, int], ...]
 
     @property

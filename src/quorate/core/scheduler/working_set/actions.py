@@ -1,4 +1,4 @@
-"""Actions in the working set: their keys, finding them, relations between them, and those that are no resource's."""
+"""Helpers for the actions in a working set: operation keys, lookup, cluster-level actions and ordering."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def notify_key(rsc_id: str, kind: str, task: str) -> str:
 
 
 def split_key(key: str) -> tuple[str, str, int]:
-    """(resource id, task, interval) of an operation key."""
+    """Split an operation key into (resource ID, task, interval in milliseconds)."""
     head, _, digits = key.rpartition("_")
     interval = whole(digits) if digits.isdecimal() else 0
     for marker in ("_confirmed-pre_notify_", "_confirmed-post_notify_", "_pre_notify_", "_post_notify_"):
@@ -32,13 +32,13 @@ def split_key(key: str) -> tuple[str, str, int]:
 
 
 def is_own_key(key: str, rsc_id: str) -> bool:
-    """Whether the key is plainly that resource's: its id, a task in one word, an interval."""
+    """Return whether the key has the simple form `<rsc_id>_<task>_<interval>`, with no underscore in the task."""
     length = len(rsc_id)
     return key.startswith(rsc_id) and key[length : length + 1] == "_" and key.count("_", length + 1) == 1
 
 
 def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
-    """(task, interval) of a key that is most likely the resource's own."""
+    """Return (task, interval) of a key. This is faster than `split_key` if the key belongs to the resource `rsc_id`."""
     if is_own_key(key, rsc_id):
         task, _, interval = key[len(rsc_id) + 1 :].partition("_")
         if interval.isdecimal():
@@ -48,7 +48,7 @@ def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
 
 
 def find_action(rsc: Resource, key: str | None, task: str | None, node: Node | None) -> Action | None:
-    """The newest action of `rsc` with that key or task, on that node when one is given."""
+    """Return the newest action of `rsc` with this key or task, restricted to `node` if one is given."""
     candidates: list[Action] | None
     if key is not None:
         candidates = rsc.action_by_key.get(key)
@@ -68,7 +68,9 @@ def find_action(rsc: Resource, key: str | None, task: str | None, node: Node | N
 
 
 def find_actions(rsc: Resource, key: str, node: Node | None = None) -> list[Action]:
-    """Newest first; an action without a node takes the asked one."""
+    """Return the resource's actions with this key, newest first. If `node` is given, actions without a node are
+    assigned to it.
+    """
     found = rsc.action_by_key.get(key)
     if not found:
         return []
@@ -85,7 +87,9 @@ def find_actions(rsc: Resource, key: str, node: Node | None = None) -> list[Acti
 
 
 def made_already(candidates: list[Action], node: Node | None) -> Action | None:
-    """The newest of the actions with one key that is on the node, or None. An action without a node takes this one."""
+    """Return the newest candidate on `node`, or None. A candidate without a node is assigned to `node`, unless it is a
+    pseudo-action.
+    """
     if node is None:
         return candidates[-1]
     for candidate in reversed(candidates):
@@ -97,7 +101,7 @@ def made_already(candidates: list[Action], node: Node | None) -> Action | None:
 
 
 def cluster_action(ws: WorkingSet, key: str, task: str, node: Node | None, optional: bool) -> Action:
-    """An action that is no resource's: an existing one is updated, else it is made."""
+    """Return the action with this key that belongs to no resource. Update an existing one, or create it."""
     candidates = ws.action_by_key.setdefault(key, [])
     action = made_already(candidates, node) if candidates else None
     if action is None:
@@ -113,7 +117,7 @@ def cluster_action(ws: WorkingSet, key: str, task: str, node: Node | None, optio
 
 
 def change_task(action: Action, task: str) -> None:
-    """What was one task of its resource becomes another; its key stays."""
+    """Change the task of a resource's action, and keep its key."""
     if action.task == task or action.rsc is None:
         return
     by_task = action.rsc.actions_by_task
@@ -123,7 +127,7 @@ def change_task(action: Action, task: str) -> None:
 
 
 def order(first: Action | None, then: Action | None, flags: int) -> bool:
-    """`first` before `then`. Returns whether this is a new relation."""
+    """Order `first` before `then`. Return whether this added a new relation."""
     if first is None or then is None or flags == 0 or first is then:
         return False
     known = first.related.get(then.id, ())

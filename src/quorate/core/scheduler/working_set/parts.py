@@ -1,4 +1,4 @@
-"""What a resource consists of, where it is, and the table of what each kind does in its own way."""
+"""Queries about a resource's members and nodes, and `METHODS`, the dispatch table for the resource variants."""
 
 from __future__ import annotations
 
@@ -13,12 +13,16 @@ from .terms import Requires, ResourceVariant, Role
 
 
 def current_node(rsc: Resource) -> Node | None:
-    """The node that counts as the current one."""
+    """Return the node on which the resource counts as running, or None. See `active_node`."""
     return active_node(rsc)[0]
 
 
 def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
-    """(current node, number of nodes where active, number of those that are clean)"""
+    """Return (current node, number of nodes where the resource is active, number of those that are online and clean).
+
+    During a partial migration the current node is the source. A resource that does not require fencing prefers a clean
+    node.
+    """
     found: Node | None = None
     clean = 0
     running = rsc.running_on
@@ -48,7 +52,7 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
 
 
 def is_active_now(rsc: Resource) -> bool:
-    """Active somewhere that counts: an unclean node's copy counts when fencing must come first."""
+    """Return whether the resource is active on a node that is online or unclean, or on any node if it is unmanaged."""
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return any(is_active_now(child) for child in rsc.children)
     return any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
@@ -63,7 +67,7 @@ def is_interleaved(rsc: Resource) -> bool:
 
 
 def _nodes_of(rsc: Resource, current: bool, found: list[Node]) -> list[Node]:
-    """Every node that `rsc` (or a member) is active on or assigned to, once."""
+    """Add to `nodes` each node on which `rsc` or a member is active (if `current`) or assigned, without duplicates."""
     if rsc.children:
         for child in rsc.children:
             _nodes_of(child, current, found)
@@ -75,7 +79,7 @@ def _nodes_of(rsc: Resource, current: bool, found: list[Node]) -> list[Node]:
 
 
 def sole_node(rsc: Resource, current: bool) -> Node | None:
-    """The node, when the whole resource is on just one."""
+    """Return the resource's current or assigned node if all its members are on the same one, otherwise None."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if not current:
             return rsc.assigned
@@ -92,7 +96,7 @@ def is_within(rsc: Resource, holder: Resource) -> bool:
 
 
 def is_blocked(rsc: Resource) -> bool:
-    """Whether the resource or anything in it is blocked by a failure."""
+    """Return whether the resource or any descendant is blocked by a failure."""
     return rsc.blocked or any(is_blocked(child) for child in rsc.children)
 
 
@@ -114,13 +118,14 @@ def is_colocated(group: Resource) -> bool:
 
 
 def instances_of(rsc: Resource) -> list[Resource]:
+    """Return the instances of a clone, or the containers of a bundle."""
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         return [replica.container for replica in rsc.bundle.replicas]
     return rsc.children
 
 
 def primitives_below(rsc: Resource) -> Iterator[Resource]:
-    """The primitives among a resource and all that is below it."""
+    """Yield the resource itself if it is a primitive, and all primitives among its descendants."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         yield rsc
     for child in rsc.children:
@@ -146,37 +151,41 @@ def replica_with_container(container: Resource) -> BundleReplica | None:
 
 
 def inside(container: Resource) -> Resource | None:
-    """What runs in a replica's container."""
+    """Return the bundled resource that runs in a replica's container, or None."""
     replica = replica_with_container(container)
     return replica.child if replica is not None else None
 
 
 def role_resource(rsc: Resource) -> Resource:
-    """Roles of a bundle's container are those of what runs inside."""
+    """Return the resource whose role counts for `rsc`: the bundled resource for a bundle's container, otherwise `rsc`
+    itself.
+    """
     return inside(rsc) or rsc
 
 
 def guest_connection_in(rsc: Resource) -> Resource | None:
-    """The connection to a guest node that the resource hosts."""
+    """Return the connection resource of the guest node that `rsc` hosts, or None."""
     for filler in rsc.fillers:
         if filler.is_remote_connection:
             return filler
     return None
 
 
-# One table for all stages, so that none imports one after it. `pipeline` fills it.
+# All stages share one dispatch table, so that no stage has to import a later one. `pipeline` fills it.
 
 
 class Methods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """One row of the table."""
+    """The functions that implement the scheduler's stages for one resource variant."""
 
     internal_constraints: Callable[[WorkingSet, Resource], None]
     assign: Callable[[WorkingSet, Resource, Node | None, bool], Node | None]
-    follow: Callable[[WorkingSet, Resource, Resource, Colocation], None]  # as the dependent of a colocation
-    attract: Callable[[WorkingSet, Resource, Resource, Colocation], None]  # as its primary
+    # Applies a colocation in which this variant is the dependent.
+    follow: Callable[[WorkingSet, Resource, Resource, Colocation], None]
+    # Applies a colocation in which this variant is the primary.
+    attract: Callable[[WorkingSet, Resource, Resource, Colocation], None]
     create_actions: Callable[[WorkingSet, Resource], None]
     action_flags: Callable[[Resource, Action, Node | None], int]
     probe: Callable[[WorkingSet, Resource, Node], bool]
 
 
-METHODS: list[Methods] = []  # by `ResourceVariant`
+METHODS: list[Methods] = []  # Indexed by `ResourceVariant`.

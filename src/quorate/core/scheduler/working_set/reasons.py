@@ -1,6 +1,6 @@
-"""Why a decision was taken, as data: a code and references, no text. Tools turn them into sentences.
+"""Records why the scheduler made each decision, as a cause code with references. Tools turn the records into messages.
 
-Reasons are appended where a decision is taken; making one is a tuple's cost.
+A reason is appended at the point of the decision, and costs no more than creating a tuple.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ from quorate.model.values import INFINITY
 
 
 class Cause(enum.IntEnum):
+    """The kind of constraint, option or state that led to a decision."""
+
     LOCATION = 1  # subject: the constraint's id
     COLOCATION = 2
     ORDERING = 3
@@ -43,7 +45,7 @@ class Cause(enum.IntEnum):
     BEST = 29  # the highest score
     NO_NODE = 30
     ASYMMETRIC = 31
-    UNDEFENDED = 32  # two nodes, and nothing keeps an exclusive resource from running twice
+    UNDEFENDED = 32  # A two-node cluster in which nothing prevents an exclusive resource from running twice.
 
 
 class _Placed(Protocol):
@@ -54,13 +56,15 @@ class _Placed(Protocol):
 
 
 class Ledger:
-    """Every change of a resource's placement scores with its cause. Kept only for who asks for explanations."""
+    """Records every change of a resource's node scores with its cause. It exists only if explanations were requested."""
 
     def __init__(self) -> None:
         self._entries: dict[int, dict[tuple[Cause, Any, int], Reason]] = {}
 
     def note(self, rsc: _Placed, cause: Cause, subject: Any, before: dict[int, int]) -> None:
-        """`rsc.allowed` was `before`; what differs now is the doing of `subject`. Repeated trials leave the last."""
+        """Attribute to `subject` every difference between `before` and `rsc.allowed`. If an assignment is retried, the
+        last record wins.
+        """
         entries = self._entries.setdefault(rsc.index, {})
         for index, score in rsc.allowed.items():
             old = before.get(index, 0)
@@ -73,9 +77,9 @@ class Ledger:
 
 
 class Reason(NamedTuple):
-    """`subject` is the constraint, option, operation or resource; `node` a node's index or -1; `score` where it has one."""
+    """One reason for a decision about a resource."""
 
     cause: Cause
-    subject: Any = None
-    node: int = -1
-    score: int = 0
+    subject: Any = None  # The constraint, option, operation or resource involved.
+    node: int = -1  # A node index, or -1.
+    score: int = 0  # The score, if the cause has one.

@@ -1,4 +1,4 @@
-"""Words with few values, as the configuration and the status section use them: kinds, roles, policies; and the flags of actions."""
+"""The scheduler's enumerations (resource variants, roles and policies) and the flags of actions and orderings."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class ResourceVariant(enum.IntEnum):
 
 
 class Role(enum.IntEnum):
-    """Order has meaning: a higher role includes the lower ones."""
+    """A resource's role. The order matters: a higher role includes the lower ones."""
 
     UNKNOWN = 0
     STOPPED = 1
@@ -35,7 +35,7 @@ DONE_TASK = {
     "stop": "stopped",
     "promote": "promoted",
     "demote": "demoted",
-}  # of a collective: all members have done it
+}  # The pseudo-action that marks that all members of a collective have completed the task.
 
 
 class NodeKind(enum.Enum):
@@ -44,7 +44,7 @@ class NodeKind(enum.Enum):
 
 
 class OnFail(enum.IntEnum):
-    """What a failed operation asks for, mildest first (a worse one replaces a milder one)."""
+    """The response to a failed operation, mildest first. A more severe response overrides a milder one."""
 
     IGNORE = 0
     DEMOTE = 1
@@ -66,7 +66,9 @@ class Requires(enum.IntEnum):
 
 
 class Discovery(enum.IntEnum):
-    """resource-discovery of a location constraint: where probes are sent and the resource may run."""
+    """The `resource-discovery` option of a location constraint, which controls where the resource is probed and may
+    run.
+    """
 
     ALWAYS = 0
     NEVER = 1
@@ -88,7 +90,7 @@ class MultipleActive(enum.Enum):
     BLOCK = "block"
 
 
-# What an action is like, and how two of them are related: one bit for each.
+# Bit flags for actions and for the orderings between them.
 
 # action flags
 PSEUDO: Final = 1
@@ -123,12 +125,15 @@ MIN_RUNNABLE_FIRST: Final = 0x10000
 THEN_CANCELS_FIRST: Final = 0x20000
 SERIALIZE: Final = 0x40000
 IF_FIRST_UNMIGRATABLE: Final = 0x80000
-UNLESS_FIRST_MIGRATES: Final = 0x100000  # stands for nothing when the first side migrates alive
+# The ordering is ignored if the first action is part of a live migration.
+UNLESS_FIRST_MIGRATES: Final = 0x100000
 
 
 class Hold(enum.IntEnum):
-    """How far a start or a promotion is held back while another node is in doubt about the service (`placement/doubts`)."""
+    """How strictly a start or promotion is blocked while the service's state on another node is in doubt
+    (`placement/doubts`).
+    """
 
     NONE = 0
-    IN_PLACE = 1  # it is allowed only where the service has that role now
+    IN_PLACE = 1  # Allowed only where the service already has that role.
     EVERYWHERE = 2

@@ -1,4 +1,4 @@
-"""What carries packets: one adapter for each kind of heartbeat link, all of one shape."""
+"""Packet transports for the engine: one adapter per kind of heartbeat link, all with the interface `Link`."""
 
 from __future__ import annotations
 
@@ -10,8 +10,11 @@ _NOT_THERE = frozenset({errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.ENODEV, e
 
 
 class LinkError(Exception):
-    """A link cannot be opened; one sentence with place and remedy. `is_missing` says that its address, interface or device is not there,
-    which may change without anybody's help."""
+    """A link cannot be opened. The message is one sentence with the location and the remedy.
+
+    `is_missing` is true if the link's address, interface or device does not exist, which may change without any
+    intervention.
+    """
 
     def __init__(self, text: str, cause: OSError | None = None) -> None:
         super().__init__(text)
@@ -19,7 +22,7 @@ class LinkError(Exception):
 
 
 class Link(Protocol):
-    """A heartbeat path of this node. Nothing here blocks; losing a packet is allowed."""
+    """One heartbeat link of this node. No method blocks, and packets may be lost."""
 
     name: str
     number: int
@@ -32,7 +35,7 @@ class Link(Protocol):
     def close(self) -> None: ...
 
     def fileno(self) -> int:
-        """The descriptor to poll; -1 while closed."""
+        """Return the descriptor to poll, or -1 while the link is closed."""
 
     @property
     def wants_write(self) -> bool:
@@ -41,22 +44,27 @@ class Link(Protocol):
     def address_of(self, peer: int) -> str: ...
 
     def sender_at(self, address: str) -> int | None:
-        """Which peer is configured at this address."""
+        """Return the ID of the peer that is configured at this address, or None."""
 
     def is_from(self, peer: int, address: str) -> bool:
-        """Whether the peer may send from this address; while settings change from its former one too."""
+        """Return whether the peer may send from this address. During a settings change, its previous address counts
+        too.
+        """
 
     def adopt(self, following: Link) -> bool:
-        """Go on as this one, which was made of the next settings and is not open. False: a socket of its own is needed. What
-        was valid stays so until `settle`."""
+        """Take on the settings of `following`, an unopened link that was built from the new settings.
+
+        Return False if the new link needs its own socket. What was valid under the old settings stays valid until
+        `settle` is called.
+        """
 
     def settle(self) -> None:
-        """The former settings are over."""
+        """Finish a settings change: stop accepting what only the old settings allowed."""
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` packets with their sender's address. Raises OSError when the device is gone."""
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
-        """Send all datagrams to each peer, in order. Returns the cause if one was refused."""
+        """Send all datagrams to each peer, in order. If one could not be sent, return the cause."""
 
     def flush(self) -> str | None: ...

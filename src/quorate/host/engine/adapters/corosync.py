@@ -1,8 +1,9 @@
-"""Corosync's client libraries through ctypes: closed process groups, quorum, and the configuration map.
+"""ctypes bindings for Corosync's client libraries: closed process groups (CPG), quorum, and the configuration map
+(cmap).
 
-No compiler and no headers are needed: the declarations here follow the manual pages (cpg_overview(3), quorum_overview(3),
-cmap_overview(3)). Nothing here blocks as long as Corosync lives: handles give descriptors to wait for, `dispatch` takes
-what has come as values of `core/corosync/interface`.
+No compiler or headers are needed. The declarations follow the manual pages (cpg_overview(3), quorum_overview(3),
+cmap_overview(3)). Nothing blocks while Corosync is alive: each handle provides a descriptor to poll, and `dispatch`
+returns the pending callbacks as events of `core/corosync/interface`.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _NAME_MAX = 128
 
 
 class CorosyncError(Exception):
-    """A call failed. `code` is Corosync's."""
+    """A library call failed. `code` is Corosync's error code."""
 
     def __init__(self, call: str, code: int) -> None:
         super().__init__(f"{call}: {_WORDS.get(code, f'error {code}')}")
@@ -42,7 +43,7 @@ class CorosyncError(Exception):
 
 
 class CorosyncAbsent(Exception):
-    """The libraries cannot be loaded; the text says what to install."""
+    """The libraries cannot be loaded. The message says what to install."""
 
 
 class _Name(ctypes.Structure):
@@ -131,7 +132,9 @@ class _Handle:
         return descriptor.value
 
     def dispatch(self, most: int) -> tuple[list[Event], bool]:
-        """Take up to `most` events that have come, and say whether nothing more waits. Raises CorosyncError when Corosync is gone."""
+        """Dispatch up to `limit` callbacks. Return their events, and whether the queue is now empty. Raises
+        CorosyncError if Corosync has exited.
+        """
         function = getattr(self._library, f"{self._service}_dispatch")
         emptied = False
         for _ in range(most):
@@ -150,7 +153,7 @@ class _Handle:
 
 
 class GroupHandle(_Handle):
-    """Membership of one process group. One process of a node speaks for it, so members are node ids."""
+    """Membership in one process group. Only one process per node joins, so members are identified by node ID."""
 
     def __init__(self, name: str) -> None:
         super().__init__(load(_CPG), "cpg")
@@ -177,16 +180,22 @@ class GroupHandle(_Handle):
         self._opened()
 
     def join(self) -> None:
-        """Join the process group. Raises CorosyncError; TRY_AGAIN and EXIST pass (the former run is still leaving)."""
+        """Join the process group. Raises CorosyncError. The codes TRY_AGAIN and EXIST are transient: the previous
+        process is still leaving.
+        """
         _check("cpg_join", self._library.cpg_join(self._handle, byref(self._name)))
 
     def leave(self) -> None:
-        """The others hear of it in the agreed order; failures do not matter, the handle is closed next."""
+        """Leave the group; the other members see this in the agreed order. Errors are ignored, because the handle is
+        closed next.
+        """
         if self._is_open:
             self._library.cpg_leave(self._handle, byref(self._name))
 
     def multicast(self, data: bytes) -> bool:
-        """Whether Corosync queued it. Raises CorosyncError for anything but "try again"."""
+        """Send a message to the group, and return whether Corosync queued it. Raises CorosyncError for any error but
+        "try again".
+        """
         vector = _Vector(data, len(data))
         code = self._library.cpg_mcast_joined(self._handle, _AGREED, byref(vector), 1)
         if code == TRY_AGAIN:
@@ -221,7 +230,7 @@ class GroupHandle(_Handle):
 
 
 class QuorumHandle(_Handle):
-    """Which ring is quorate, in votequorum's opinion."""
+    """Tracks whether votequorum considers the current ring quorate."""
 
     def __init__(self) -> None:
         super().__init__(load(_QUORUM), "quorum")
@@ -254,11 +263,11 @@ class QuorumHandle(_Handle):
         self._gathered.append(QuorumChanged(ring=_ring(ring), nodes=members, quorate=bool(quorate)))
 
     def _nodelist(self, *_: Any) -> None:
-        """The quorum callback, which is made for each ring too, says the same and more."""
+        """Ignore the callback. The quorum callback also comes for every ring, with the same data and more."""
 
 
 class MapHandle:
-    """Corosync's configuration, or its statistics, by key. Calls are answered at once while Corosync runs."""
+    """Reads Corosync's configuration or statistics by key. Calls return immediately while Corosync runs."""
 
     def __init__(self, statistics: bool = False) -> None:
         library = load(_CMAP)
@@ -273,7 +282,7 @@ class MapHandle:
         _check("cmap_initialize", library.cmap_initialize_map(byref(self._handle), int(statistics)))
 
     def read(self, prefix: str) -> dict[str, int | float | str]:
-        """All values under the prefix. Raises CorosyncError."""
+        """Return all values whose keys start with `prefix`. Raises CorosyncError."""
         found: dict[str, int | float | str] = {}
         iterator = c_uint64(0)
         library = self._library
@@ -295,7 +304,7 @@ class MapHandle:
         length, found_kind = c_size_t(len(buffer)), c_int(0)
         code = self._library.cmap_get(self._handle, key, buffer, byref(length), byref(found_kind))
         if code != OK:
-            return None  # gone since it was listed
+            return None  # the key was deleted after it was listed
         raw = buffer.raw[: length.value]
         if 1 <= kind <= 8:  # int8, uint8, ... int64, uint64
             return int.from_bytes(raw, sys.byteorder, signed=kind % 2 == 1)

@@ -1,6 +1,7 @@
-"""The state of Corosync's links, from its statistics: changes as reports for the manager, and a whole picture.
+"""Reads the state of Corosync's links from its statistics, both as change reports for the manager and as a full status.
 
-Corosync does not know whose fault a silent link is. So this node's own cards are looked at too, as quorate's own engine does it.
+Corosync cannot tell which end of a silent link is at fault. This node's own NICs are therefore checked too, as
+quorate's own engine does.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ class _Card(msgspec.Struct):
 
 
 class LinkWatch:
-    """Watches the state of Corosync's links. Links are named as in quorate.toml; Corosync knows them by their numbers."""
+    """Watches the state of Corosync's links. Links have their names from quorate.toml; Corosync identifies them by
+    number.
+    """
 
     def __init__(self, chosen: settings.Settings) -> None:
         self._links = [(link.number, link) for link in chosen.links if isinstance(link, settings.UdpLink)]
@@ -36,27 +39,30 @@ class LinkWatch:
         self._map: MapHandle | None = None
         self._up: dict[tuple[int, int], bool] = {}
         self._carriers = Carriers(_Card(link.name, link.addresses[chosen.node]) for _, link in self._links)
-        self._told_at: dict[str, int] = {}  # of the faults of the cards, by link
+        self._told_at: dict[str, int] = {}  # when a NIC fault was last reported, by link
 
     def faults(self, now: int) -> list[group.Diagnosis]:
-        """The faults of this node's cards, each again after a while. By them two nodes decide who fences first."""
+        """Return the faults of this node's NICs. A lasting fault is reported again periodically.
+
+        Two nodes use these reports to decide which of them fences first.
+        """
         found = []
         for link, cause in self._carriers.faults(now):
             if link not in self._told_at or now - self._told_at[link] >= group.DIAGNOSIS_GAP_NS:
                 self._told_at[link] = now
                 found.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
-        self._carriers.turns()  # only quorate's own engine has a use for them
+        self._carriers.turns()  # discard the carrier changes: only quorate's own engine uses them
         return found
 
     def look(self) -> list[group.LinkChanged]:
-        """What has changed since the last look. Raises CorosyncError."""
+        """Return the link changes since the last call. Raises CorosyncError."""
         changes: list[group.LinkChanged] = []
         for status, number in self._read():
             key = (int(status.peer), number)
             before = self._up.get(key)
             self._up[key] = status.up
             if before is not None and before != status.up:
-                if status.up:  # the manager takes the card for mended: a fault is news again
+                if status.up:  # the manager now considers the NIC repaired, so report the next fault at once
                     self._told_at.pop(status.link, None)
                 cause = "heard again" if status.up else "not heard any more"
                 changes.append(
@@ -65,7 +71,7 @@ class LinkWatch:
         return changes
 
     def statuses(self) -> tuple[group.LinkStatus, ...]:
-        """The state of each link, as Corosync reports it. Raises CorosyncError."""
+        """Return the state of each link, as Corosync reports it. Raises CorosyncError."""
         return tuple(status for status, _ in self._read())
 
     def close(self) -> None:
@@ -75,6 +81,7 @@ class LinkWatch:
         self._up.clear()
 
     def _read(self) -> list[tuple[group.LinkStatus, int]]:
+        """Return (status, link number) for every peer and link."""
         if self._map is None:
             self._map = MapHandle(statistics=True)
         found: list[tuple[group.LinkStatus, int]] = []

@@ -1,9 +1,10 @@
-"""Heartbeat link over a serial line between two nodes: termios, COBS frames, pacing with priorities.
+"""A heartbeat link over a serial line between two nodes: termios setup, COBS framing, and paced sending with
+priorities.
 
-The kernel's buffer holds 4 KiB, at 115,200 baud a third of a second: a heartbeat behind it would be late. So packets
-wait here, the urgent ones first, and no more than about 25 ms' worth of bytes is handed to the kernel ahead of time.
-What does not fit the bounded queue is dropped, the least urgent first. A device that vanishes is closed and tried
-again.
+The kernel's buffer holds 4 KiB, which takes a third of a second at 115,200 baud, so a heartbeat queued behind it would
+be late. Packets therefore wait here, the most urgent first, and only about 25 ms of data is handed to the kernel in
+advance. If the bounded queue overflows, the least urgent packets are dropped first. A device that disappears is closed
+and retried.
 """
 
 from __future__ import annotations
@@ -19,16 +20,16 @@ from collections.abc import Sequence
 
 from . import Link, LinkError
 
-# Frames on a byte stream that may lose and damage bytes: COBS with a checksum, zero bytes between frames.
-# Source: Cheshire and Baker, Consistent Overhead Byte Stuffing (1997). The checksum (CRC-32) keeps line noise from the cipher;
-# authenticity is not its business. A frame that is damaged is dropped and counted, the next zero starts afresh.
+# Framing for a byte stream that may lose or corrupt bytes: COBS with a checksum, and zero bytes between frames. Source:
+# Cheshire and Baker, Consistent Overhead Byte Stuffing (1997). The checksum (CRC-32) keeps line noise away from the
+# cipher; it does not authenticate. A damaged frame is dropped and counted, and decoding restarts at the next zero.
 
 
 _CHECK_BYTES = 4
 
 
 def cobs_encode(payload: bytes) -> bytes:
-    """One frame, with its delimiters."""
+    """Encode a payload as one frame, including its delimiters."""
     data = payload + zlib.crc32(payload).to_bytes(_CHECK_BYTES, "big")
     out = bytearray(b"\0")
     runs = data.split(b"\0")
@@ -47,7 +48,7 @@ def cobs_encode(payload: bytes) -> bytes:
 
 
 def cobs_decode(frame: bytes) -> bytes | None:
-    """The payload of what stood between two delimiters; None if it is damaged."""
+    """Decode the bytes between two delimiters. Return the payload, or None if the frame is damaged."""
     out = bytearray()
     at, end = 0, len(frame)
     while at < end:
@@ -65,7 +66,9 @@ def cobs_decode(frame: bytes) -> bytes | None:
 
 
 class CobsDecoder:
-    """Collects bytes into frames. Bounded: a run of bytes without a delimiter longer than a frame is dropped."""
+    """Splits a byte stream into frames. The buffer is bounded: data that exceeds the frame size without a delimiter is
+    dropped.
+    """
 
     def __init__(self, payload_bytes_max: int) -> None:
         self._limit = payload_bytes_max + payload_bytes_max // 254 + 16
@@ -99,8 +102,11 @@ _PACKET_BYTES_MAX = 8192 + 64
 
 
 def make_raw(descriptor: int, speed: int) -> None:
-    """Eight bits that arrive as they were sent, no flow control, no modem lines. All flags are set: a line keeps those of its former
-    user, and tty.setraw of Python 3.11 leaves some of them."""
+    """Put the line in raw mode: eight transparent bits, no flow control, no modem lines.
+
+    Every flag is set explicitly, because a line keeps the flags of its previous user, and `tty.setraw` in Python 3.11
+    leaves some of them.
+    """
     control = termios.tcgetattr(descriptor)[6]
     control[termios.VMIN], control[termios.VTIME] = 1, 0
     modes = termios.CS8 | termios.CREAD | termios.CLOCAL
@@ -108,6 +114,8 @@ def make_raw(descriptor: int, speed: int) -> None:
 
 
 class SerialLink:
+    """A `Link` over a serial line to one peer."""
+
     kind = "serial"
 
     def __init__(self, name: str, number: int, device: str, peer: int, baud: int) -> None:
@@ -122,14 +130,15 @@ class SerialLink:
         self._decoder = CobsDecoder(_PACKET_BYTES_MAX)
         self._queues: list[deque[bytes]] = [deque() for _ in range(_PRIORITIES)]
         self._waiting = 0  # bytes in the queues
-        self._rest = b""  # of a frame begun
+        self._rest = b""  # the unsent rest of a partly written frame
 
     @property
     def damaged(self) -> int:
+        """The number of damaged frames since the line was opened."""
         return self._decoder.damaged
 
     def open(self) -> None:
-        """Open the serial line. Raises LinkError with a sentence for people."""
+        """Open the serial line. Raises LinkError with a message for the operator."""
         try:
             descriptor = os.open(self._device, os.O_RDWR | os.O_NOCTTY | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as error:
@@ -181,7 +190,7 @@ class SerialLink:
         pass
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
-        """Read the packets that have come. Raises OSError when the device is gone."""
+        """Read the packets that have arrived. Raises OSError if the device has disappeared."""
         received: list[tuple[bytes, str]] = []
         while self._descriptor >= 0 and len(received) < limit:
             try:
@@ -207,7 +216,7 @@ class SerialLink:
         return self.flush()
 
     def flush(self) -> str | None:
-        """Hand to the kernel what it will send within the next moment. The cause if the device is gone."""
+        """Write as much as the kernel will send in the next moment. If the device has disappeared, return the cause."""
         try:
             while self._descriptor >= 0 and (self._rest or self._waiting):
                 if self._queued_in_kernel() > self._ahead:
@@ -232,7 +241,7 @@ class SerialLink:
         return int(count)
 
     def _configure(self, descriptor: int) -> None:
-        """Make the line raw, and keep other programs from opening it."""
+        """Put the line in raw mode, and prevent other programs from opening it."""
         make_raw(descriptor, getattr(termios, f"B{self._baud}"))
         fcntl.ioctl(descriptor, termios.TIOCEXCL)
         termios.tcflush(descriptor, termios.TCIOFLUSH)

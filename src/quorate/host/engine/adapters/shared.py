@@ -1,12 +1,13 @@
-"""Heartbeat link over IP multicast or broadcast: one datagram reaches all nodes.
+"""A heartbeat link over IP multicast or broadcast, where one datagram reaches all nodes.
 
-Two sockets: one bound to this node's own address, which sends everything (so the source tells the node) and receives
-what is for this node alone; one bound to the group's or the broadcast address, which receives what is for all. Both
-stand behind one descriptor. What is for all peers goes out once; what is for some goes to each of them.
+The link uses two sockets behind one epoll descriptor. The first is bound to this node's address. It sends everything,
+so that the source address identifies the node, and it receives unicast. The second is bound to the group or broadcast
+address and receives what is sent to all nodes. A packet for all peers is sent once; a packet for some peers is sent to
+each of them.
 
-Several nodes may live on one machine: what is sent comes back to it, and each leaves out its own. As with plain UDP, an
-address or interface that goes away is a cause told with each failed sending; the interface is looked up again then,
-because one that was plugged in anew is another to the kernel.
+Several nodes may run on one machine, so sent packets are looped back and each node ignores its own. As with plain UDP,
+if the address or interface disappears, each failed send reports the cause. The interface is then looked up again,
+because the kernel treats a replugged interface as a new one.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from collections.abc import Mapping, Sequence
 from . import LinkError
 from .udp import UdpLink, enlarge, mark_urgent, read_datagrams
 
-_IP_MULTICAST_ALL = 49  # linux/in.h; the socket module does not name it
+_IP_MULTICAST_ALL = 49  # linux/in.h; the socket module does not define it
 _INTERFACES_6 = "/proc/net/if_inet6"
 
 
 class SharedLink(UdpLink):
-    """A link by multicast or broadcast. `target`: the group's or the broadcast address. `ttl` is for multicast."""
+    """A multicast or broadcast link. `target` is the group or broadcast address. `ttl` applies only to multicast."""
 
     def __init__(
         self,
@@ -44,10 +45,10 @@ class SharedLink(UdpLink):
         self._ttl = ttl
         self._common: socket.socket | None = None
         self._both: select.epoll | None = None
-        self._is_stale = False
+        self._is_stale = False  # a send has failed, so the sockets must be set up again
 
     def open(self) -> None:
-        """Open the sockets. Raises LinkError with a sentence for people."""
+        """Open the sockets. Raises LinkError with a message for the operator."""
         super().open()
         try:
             self._common = self._open_common()
@@ -64,7 +65,8 @@ class SharedLink(UdpLink):
         assert self._socket is not None
         made = socket.socket(self._socket.family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
         try:
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # other nodes on this machine
+            # other nodes on this machine bind the same address
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if made.family == socket.AF_INET6:
                 made.bind((self._target, self._port, 0, self._interface_6()))
             else:
@@ -77,7 +79,7 @@ class SharedLink(UdpLink):
         return made
 
     def _prepare(self) -> None:
-        """Set the sockets up for broadcast or multicast. The interface is that of this node's own address. Raises OSError."""
+        """Set up the sockets for broadcast or multicast, on the interface that has this node's address. Raises OSError."""
         assert self._socket is not None and self._common is not None
         if self.kind == "broadcast":
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
@@ -100,11 +102,11 @@ class SharedLink(UdpLink):
         try:
             self._common.setsockopt(level, join, membership)
         except OSError as error:
-            if error.errno != errno.EADDRINUSE:  # a member already
+            if error.errno != errno.EADDRINUSE:  # already a member
                 raise
 
     def _interface_6(self) -> int:
-        """The index of the interface with this node's own IPv6 address. Raises OSError."""
+        """Return the index of the interface that has this node's IPv6 address. Raises OSError."""
         wanted = socket.inet_pton(socket.AF_INET6, self._own).hex()
         with open(_INTERFACES_6, errors="replace") as table:
             for line in table:
@@ -132,7 +134,7 @@ class SharedLink(UdpLink):
         return (*super()._socket_of(), self._target, self._ttl)
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
-        """Read at most `limit` datagrams of each kind, for all and for this node alone, without this node's own."""
+        """Read at most `limit` datagrams from each of the two sockets, and drop those that this node sent."""
         received: list[tuple[bytes, str]] = []
         for each in (self._common, self._socket):
             if each is not None:
@@ -140,7 +142,7 @@ class SharedLink(UdpLink):
         return received
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
-        """Send the datagrams: once if all peers are meant, else to each."""
+        """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
         if self._socket is None or self._ways.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:

@@ -1,10 +1,11 @@
-"""Heartbeat link over UDP unicast: one socket, bound to this node's own address and port.
+"""A heartbeat link over UDP unicast, with one socket bound to this node's address and port.
 
-An address that goes away later is not an error of the socket: sending fails until it is back, receiving is silence. So
-the socket is kept, and every failed sending is told as a fault of the link.
+If the address disappears later, the socket stays valid: sends fail until it returns, and nothing is received. The
+socket is therefore kept, and each failed send is reported as a fault of the link.
 
-Nodes send from the port of the link, which their engines hold, so that no other user of a node can. What comes from other ports may have
-passed a router that changes them. It is read, but not so much of it that it could keep the nodes' packets out.
+Nodes send from the link's port. Their engines hold that port, so no other user on a node can send from it. Datagrams
+from other ports may have passed a router that rewrites ports. They are accepted, but rate-limited so that they cannot
+crowd out the nodes' packets.
 """
 
 from __future__ import annotations
@@ -20,19 +21,21 @@ from quorate.model.ids import SECOND
 
 from . import Link, LinkError
 
-# Several datagrams to one place in one system call: the kernel cuts them apart again (`UDP_SEGMENT` in man 7 udp).
-# All datagrams of a run have the same size; the last one may be smaller. The receiver sees single datagrams. With packets of 1,400 bytes,
-# a call for each of them costs more than everything else that the engine does for them.
+# Segmentation offload: a "run" of datagrams to one destination is sent in one system call, and the kernel splits it
+# (`UDP_SEGMENT` in man 7 udp). All datagrams of a run have the same size, except that the last may be smaller. The
+# receiver sees individual datagrams. With 1,400-byte packets, one call per packet costs more than all the engine's
+# other work on them.
 
 
-_UDP_SEGMENT = 103  # linux/udp.h; the socket module does not name it
+_UDP_SEGMENT = 103  # linux/udp.h; the socket module does not define it
 _NO_RUNS = (errno.EIO, errno.EINVAL, errno.EMSGSIZE, errno.EOPNOTSUPP)
 _RUN_DATAGRAMS_MAX = 40
-_RUN_BYTES_MAX = 60_000  # the kernel takes the run as one packet, of 65,535 bytes with all headers
+# the kernel treats a run as one packet, which is limited to 65,535 bytes including all headers
+_RUN_BYTES_MAX = 60_000
 
 
 def _takes_runs(made: socket.socket) -> bool:
-    """Whether the kernel knows this. One that does not would send the run as one large datagram."""
+    """Return whether the kernel supports UDP_SEGMENT. A kernel without it would send a run as one large datagram."""
     try:
         made.getsockopt(socket.IPPROTO_UDP, _UDP_SEGMENT)
     except OSError:
@@ -41,7 +44,9 @@ def _takes_runs(made: socket.socket) -> bool:
 
 
 def joined_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
-    """The same data in order, as (run, size of its datagrams), or (datagram, 0) for one that stands alone."""
+    """Group datagrams into runs, keeping their order. Return (run, datagram size) pairs, with size 0 for a single
+    datagram.
+    """
     if len(datagrams) == 1:
         return [(datagrams[0], 0)]
     parts: list[tuple[bytes, int]] = []
@@ -60,8 +65,11 @@ def joined_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
 
 
 def send_run(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -> bool:
-    """Send a run of datagrams in one call. False if the way to this place takes no runs, such as a tunnel. Raises OSError for every other
-    cause."""
+    """Send a run of datagrams in one call. Return False if the route does not support runs, for example through a
+    tunnel.
+
+    Raises OSError for any other failure.
+    """
     try:
         by.sendmsg((run,), ((socket.IPPROTO_UDP, _UDP_SEGMENT, struct.pack("=H", size)),), 0, place)
     except OSError as error:
@@ -74,13 +82,13 @@ def send_run(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -
 _RECEIVE_BUFFER = 4 * 1024 * 1024
 _SEND_BUFFER = 2 * 1024 * 1024
 _DATAGRAM_MAX = 65_535
-OTHERS_PER_SECOND = 1000  # datagrams from other ports
-_SO_RCVBUFFORCE, _SO_SNDBUFFORCE = 33, 32  # asm-generic/socket.h; the socket module does not name them
+OTHERS_PER_SECOND = 1000  # datagrams accepted from source ports other than the link's
+_SO_RCVBUFFORCE, _SO_SNDBUFFORCE = 33, 32  # asm-generic/socket.h; the socket module does not define them
 _TOS_NETWORK_CONTROL = 0xC0  # DSCP CS6: routing and other control traffic
 
 
 class UdpLink:
-    """A link by UDP. `addresses`: of all nodes by id, this node's own included."""
+    """A `Link` over UDP. `addresses` maps every node's ID to its address, including this node's."""
 
     kind = "udp"
 
@@ -92,22 +100,23 @@ class UdpLink:
         self._own = addresses[node]
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
-        self._ways: dict[int, tuple[tuple[str, int], ...]] = {}  # the present place, then former ones
+        # by peer: the current (address, port), then previous ones
+        self._ways: dict[int, tuple[tuple[str, int], ...]] = {}
         self.settle()
         self._socket: socket.socket | None = None
         self._takes_runs = False
         self._others = Others(port)
-        self.dropped = 0  # the system's buffer was full
+        self.dropped = 0  # datagrams lost because the kernel's send buffer was full
 
     def open(self) -> None:
-        """Open the socket. Raises LinkError with a sentence for people."""
+        """Open the socket. Raises LinkError with a message for the operator."""
         family = socket.AF_INET6 if ":" in self._own else socket.AF_INET
         try:
             made = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
         except OSError as error:  # the kernel has no IPv6, for example
             raise LinkError(self._explain(error), error) from None
         try:
-            listening.share(made)  # with the supervisor's guard
+            listening.share(made)  # share the port with the supervisor's guard socket
             made.bind((self._own, self._port))
             if listening.is_divided(made):
                 raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
@@ -138,11 +147,11 @@ class UdpLink:
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
     def own_address(self) -> str:
-        """This node's address on the link; "" if it has no peer there."""
+        """Return this node's address on the link, or "" if the link has no peers."""
         return self._own if self._peers else ""
 
     def sender_at(self, address: str) -> int | None:
-        """The peer whose address this is, or else was until the settings are settled."""
+        """Return the peer that has this address. Until `settle` is called, previous addresses count too."""
         peer = self._senders.get(address)
         return (
             peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
@@ -162,7 +171,7 @@ class UdpLink:
         return True
 
     def _socket_of(self) -> tuple[object, ...]:
-        """What the open socket depends on."""
+        """Return the settings that the open socket depends on."""
         return (self.kind, self._own, self._port)
 
     def settle(self) -> None:
@@ -173,7 +182,9 @@ class UdpLink:
         return [] if self._socket is None else read_datagrams(self._socket, limit, self._others)
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
-        """The cause when the system refused it for some peer; a full buffer only counts as loss."""
+        """Send the datagrams to each peer. Return the cause if the kernel refused a send; a full buffer only counts as
+        packet loss.
+        """
         if self._socket is None:
             return "the socket is closed"
         parts = self._parts_of(datagrams)
@@ -188,11 +199,13 @@ class UdpLink:
         return cause
 
     def _parts_of(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
-        """What goes in one call each, as `_send_part` takes it."""
+        """Split the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
         return joined_runs(datagrams) if self._takes_runs else [(datagram, 0) for datagram in datagrams]
 
     def _send_part(self, by: socket.socket, data: bytes, size: int, place: tuple[str, int]) -> None:
-        """One datagram, or with `size` a run of them. Raises OSError if the system refuses it."""
+        """Send one datagram or, if `size` is not 0, a run of datagrams of that size. Raises OSError if the kernel
+        refuses.
+        """
         try:
             if not size:
                 by.sendto(data, place)
@@ -218,7 +231,7 @@ class UdpLink:
 
 
 class Others:
-    """Who sends from another port than the nodes do."""
+    """Rate-limits datagrams whose source port is not the link's port."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -236,7 +249,7 @@ class Others:
 
 
 def read_datagrams(source: socket.socket, limit: int, others: Others) -> list[tuple[bytes, str]]:
-    """What waits, at most `limit`, with the sender's address."""
+    """Read at most `limit` pending datagrams, each with its sender's address."""
     received: list[tuple[bytes, str]] = []
     for _ in range(limit):
         try:
@@ -244,14 +257,14 @@ def read_datagrams(source: socket.socket, limit: int, others: Others) -> list[tu
         except BlockingIOError:
             break
         except OSError:
-            continue  # an ICMP error of an earlier datagram; sending tells it
+            continue  # an ICMP error for an earlier datagram; the send path reports such faults
         if others.may_send(sender[1]):
             received.append((data, sender[0]))
     return received
 
 
 def enlarge(made: socket.socket) -> None:
-    """Buffers past the system's limit where this process may."""
+    """Enlarge the socket's buffers, beyond the system limit if this process has the privilege."""
     for forced, plain, size in (
         (_SO_RCVBUFFORCE, socket.SO_RCVBUF, _RECEIVE_BUFFER),
         (_SO_SNDBUFFORCE, socket.SO_SNDBUF, _SEND_BUFFER),
@@ -263,6 +276,7 @@ def enlarge(made: socket.socket) -> None:
 
 
 def mark_urgent(made: socket.socket) -> None:
+    """Mark the socket's packets as network control traffic (DSCP CS6)."""
     if made.family == socket.AF_INET:
         made.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _TOS_NETWORK_CONTROL)
     else:

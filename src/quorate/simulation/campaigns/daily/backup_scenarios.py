@@ -1,4 +1,7 @@
-"""A saved configuration is brought back whole, with the status of its day, while the cluster is at work."""
+"""Daily-campaign scenarios that restore a complete saved CIB, including its old status, while the cluster is working.
+
+Each scenario returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +16,13 @@ from .run import Day
 from .scenarios import Act, move, standby, stop_and_start
 
 ANSWER_NS = 30 * SECOND
-QUIET_NS = 100 * SECOND  # two slow starts, one after the other
+QUIET_NS = 100 * SECOND  # Enough for two slow starts in a row.
 
 
 def backup(day: Day) -> str:
-    """Takes a backup of the CIB. Its admin_epoch is raised, because an older document would be refused."""
+    """Save the CIB, make a change, and restore the saved CIB. Its admin_epoch is raised, because an older document
+    would be refused.
+    """
     was_well = day.is_well()
     saved = _saved(day)
     if saved is None:
@@ -28,7 +33,7 @@ def backup(day: Day) -> str:
 
 
 def same_backup(day: Day) -> str:
-    """Nothing has changed since it was saved: no service is touched."""
+    """Restore a CIB right after saving it. Nothing has changed, so no service may be touched."""
     was_well = day.is_well()
     saved = _saved(day)
     return "" if saved is None else _brought_back(day, saved, was_well, "at once")
@@ -49,7 +54,7 @@ def _brought_back(day: Day, saved: bytes, was_well: bool, when: str) -> str:
     answers: list[protocol.Answer] = []
     day.cluster.ask(name, protocol.CibChange(serial=serial, request=request, kind="replace", xml=newer), answers.append)
     end = day.world.now + ANSWER_NS
-    while not answers and day.world.now < end:  # as the command does
+    while not answers and day.world.now < end:  # Wait for the answer, as the command does.
         day.wait(10, 10)
     if not day.rests(QUIET_NS) and was_well:
         raise Violation(

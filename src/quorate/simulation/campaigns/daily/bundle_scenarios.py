@@ -1,4 +1,8 @@
-"""What happens to a bundle with a database inside. A day has one if one of these acts is asked for, beside any others."""
+"""Daily-campaign scenarios for a bundle that contains a database.
+
+A day has such a bundle if one of these scenarios is requested, possibly along with others. Each scenario returns a
+description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +22,18 @@ from .configuration import INSIDE
 from .run import Day
 from .scenarios import Act
 
-BACK_S = 90  # the loss is noticed, the container stopped and started, and the database started and promoted
+BACK_S = 90  # Time to notice the loss, restart the container, and start and promote the database.
 
 
 def _one(day: Day) -> ContainerNode | None:
-    """More often that of the promoted instance."""
+    """Return a random running container, preferring the one with the promoted instance."""
     found = [each for each in day.cluster.remotes.values() if isinstance(each, ContainerNode) and each.machine.is_on]
     promoted = [each for each in found if any(life.is_promoted for life in each.machine.services.values())]
     return day.luck.choice(found + promoted) if found else None
 
 
 def _must_serve_again(day: Day, what: str) -> None:
-    """Checks that the bundle serves again by itself. The checker `Health` sees that no machine is harmed."""
+    """Check that the bundle recovers by itself. `FencingChecker` ensures that no host is fenced meanwhile."""
     end = day.world.now + BACK_S * SECOND
     day.wait(1_000, 1_000)
     while why := idle.missing(day.cluster):
@@ -49,7 +53,9 @@ def bundle_container_dies(day: Day) -> str:
 
 
 def bundle_container_hangs(day: Day) -> str:
-    """The daemon of a container stops answering, while the database in it runs on. Only the stop of the container ends that."""
+    """Make a container's daemon stop answering while its database keeps running. Only stopping the container resolves
+    that.
+    """
     is_well = day.luck.random() < 0.7 and day.is_well()
     if (guest := _one(day)) is None:
         return ""
@@ -68,7 +74,7 @@ def bundle_container_hangs(day: Day) -> str:
 
 
 def bundle_stop_fails(day: Day) -> str:
-    """The database dies, and cannot be stopped. That costs its container the life, and not the machine."""
+    """Crash the database and make its stop fail. The container must be killed for that, but not its host."""
     if not day.is_well() or (guest := _one(day)) is None:
         return ""
     boot, trouble = guest.machine.boot, ActionsFail(node=guest.name, resource=INSIDE, operations=("stop",))
@@ -83,7 +89,7 @@ def bundle_stop_fails(day: Day) -> str:
 
 
 def bundle_looked_for(day: Day) -> str:
-    """A cleanup after a failure, or a refresh, makes the cluster forget a part of a replica. Nothing is restarted for that."""
+    """Clear the history of a part of a replica, as a cleanup or refresh does. Nothing may be restarted because of it."""
     if not day.is_well() or (guest := _one(day)) is None:
         return ""
     (host,) = day.cluster.owners(guest.container)
@@ -108,7 +114,7 @@ def bundle_looked_for(day: Day) -> str:
 
 
 class _Emptied(Observer):
-    """A container is stopped after what runs in it."""
+    """Checks that a container is stopped only after the service in it."""
 
     def __init__(self, day: Day) -> None:
         self._day = day
@@ -120,7 +126,7 @@ class _Emptied(Observer):
 
 
 def bundle_shrinks(day: Day) -> str:
-    """The bundle loses a replica, or is deleted while it runs. Then it gets back what it had."""
+    """Remove a replica from the bundle, or delete the bundle while it runs. Then restore it."""
     configuration = scenarios.configuration_of(day) if day.is_well() else None
     if configuration is None:
         return ""

@@ -1,4 +1,6 @@
-"""`quorate simulate --daily`: all acts of a day, and the command that runs many days and tells of their violations."""
+"""`quorate simulate --daily`: the table of all daily scenarios, and the command that runs many seeds and reports their
+violations.
+"""
 
 from __future__ import annotations
 
@@ -42,6 +44,7 @@ FAULT_ACTS = {
     for name, row in FAULTS.items()
     if Campaign.DAILY in row.drawn_by
 }
+# Scenarios that are drawn only when they are requested by name.
 NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS | strangers.NAMED
 ACTS = (
     scenarios.ACTS
@@ -76,13 +79,13 @@ def play(day: Day) -> DayOutcome:
 def run_seed(
     seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), bug: Bug | None = None
 ) -> DayOutcome:
-    """One day, perhaps with a planted bug."""
+    """Simulate one day, optionally with a mutant (a bug that is patched in on purpose)."""
     with planted(bug):
         return play(Day(seed, shell, kinds, pieces))
 
 
 def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
-    """The first seed that has a violation with the bug and none without it."""
+    """Return the outcome of the first seed that has a violation with the mutant and none without it."""
     return first_caught(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
 
 

@@ -1,4 +1,7 @@
-"""What must hold all the while, from the truth of the machines alone. Each checker is an observer of the simulated cluster."""
+"""The invariants of the daily campaign, checked against the ground truth of the simulated machines.
+
+Each checker is an observer of the simulated cluster, and raises `Violation` when its invariant is broken.
+"""
 
 from __future__ import annotations
 
@@ -18,16 +21,18 @@ if TYPE_CHECKING:
     from quorate.core.manager import Manager
     from quorate.simulation.cluster import SimulatedCluster
 
-SETTLED_NS = 5 * SECOND
+SETTLED_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
 LOOP_NS = 30 * SECOND
 RACE_NS = 8 * SECOND
-SHOT_NS = 5 * SECOND  # longer than a fence device needs
+SHOT_NS = 5 * SECOND  # Longer than a fence device takes.
 LOOP_TRANSITIONS = 40
-WATCHED_NS = 25 * SECOND  # more than the longest interval of a monitor
+WATCHED_NS = 25 * SECOND  # More than the longest monitor interval.
 
 
 def is_shared(configuration: Any, resource: str) -> bool:
-    """Whether it may be active on several nodes: it is of a clone or bundle, and its instances are alike."""
+    """Return whether a resource may be active on several nodes, because it is an anonymous instance of a clone or
+    bundle.
+    """
     if ":" in resource:
         return False
     for clone in (*configuration.iterfind("resources/clone"), *configuration.iterfind("resources/bundle")):
@@ -37,7 +42,7 @@ def is_shared(configuration: Any, resource: str) -> bool:
 
 
 def _manager(cluster: SimulatedCluster, node: str) -> Manager | None:
-    """The node's, or of a remote node its host's."""
+    """Return the manager of a node or, for a remote node, of the node that hosts its connection."""
     place = cluster.places[node]
     if isinstance(place, SimulatedRemote) and place.daemon is not None and place.daemon.host:
         return cluster.nodes[place.daemon.host].manager
@@ -45,12 +50,15 @@ def _manager(cluster: SimulatedCluster, node: str) -> Manager | None:
 
 
 class Owners(Observer):
-    """An exclusive resource is active once; of a promotable clone one instance is promoted."""
+    """Checks that an exclusive resource is active on only one node, and that a promotable clone has only one promoted
+    instance.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self.was_shared: set[str] = set()  # membership only: such as were cloned once are judged at rest
-        self.may_be_two = False  # the operator has insisted on it
+        # Resources that were cloned at some time, which are checked only at rest. Never iterated.
+        self.was_shared: set[str] = set()
+        self.may_be_two = False  # The operator has explicitly accepted the risk of split brain.
 
     def came_to_life(self, node: str, resource: str) -> None:
         owners = self._cluster.owners(resource)
@@ -73,8 +81,12 @@ class Owners(Observer):
 
 
 class Order(Observer):
-    """What is ordered behind a start or a promotion begins after that has really ended, whoever asked for it. Without any fencing the
-    operator's word has a lost node for off: what goes on there is its own."""
+    """Checks that a resource ordered after a start or a promotion starts only when that has really finished, whoever
+    requested it.
+
+    A lost node that counts as off without fencing, by the operator's decision, is exempt: whatever still runs there is
+    ignored.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
@@ -98,8 +110,11 @@ class Order(Observer):
 
 
 def before_start_of(configuration: Any, resource: str) -> list[tuple[set[str], str, bool]]:
-    """(primitives, action, on the same node only) of whatever must have ended before this primitive starts; of clones the promotions,
-    and what stands before it in its group."""
+    """Return the actions that must finish before this primitive starts, as (primitives, action, on the same node only).
+
+    These are the start of its predecessor in a group, and mandatory order constraints. For clones, only promotions
+    count.
+    """
     name = resource.partition(":")[0]
     found: list[tuple[set[str], str, bool]] = []
     for group in configuration.iterfind("resources//group"):
@@ -126,13 +141,16 @@ def _members(configuration: Any, id: str | None) -> set[str]:
 
 
 class Health(Observer):
-    """Nothing healthy is fenced. `excuse` names a node that has had a trouble for which it may be."""
+    """Checks that no healthy node is fenced or self-fences. Call `excuse` for a node that has had a fault for which it
+    may be fenced.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._excused: set[str] = set()  # membership only
+        self._excused: set[str] = set()  # Never iterated.
         self._excused_at = -SETTLED_NS
-        self._forgotten: set[str] = set()  # membership only: they have left, and so have all who saw it
+        # Nodes that left cleanly, as have all that saw them leave. Never iterated.
+        self._forgotten: set[str] = set()
 
     def excuse(self, *nodes: str) -> None:
         self._excused.update(nodes or self._cluster.nodes)
@@ -140,22 +158,26 @@ class Health(Observer):
 
     @property
     def is_settled(self) -> bool:
-        """The last trouble is so long ago that the cluster has noticed it."""
+        """Whether the last fault is long enough ago for the cluster to have noticed it."""
         return self._cluster.world.now - self._excused_at >= SETTLED_NS
 
     def forgive(self) -> None:
-        """All is well again: what was is no reason any more."""
+        """Clear all excuses, because the cluster is healthy again."""
         self._excused.clear()
 
     def lost_power(self, node: str) -> None:
-        """Excuses a node that has lost its power. An old order may do that when all is well again, and the others do not know why."""
+        """Excuse a node that has lost power. An old fencing request may cause that after recovery, and the other nodes
+        do not know why.
+        """
         if not isinstance(
             self._cluster.places.get(node), ContainerNode
-        ):  # a node that was renamed has no place under this name
+        ):  # A node that was renamed is not found under this name.
             self.excuse(node)
 
     def reported(self, node: str, report: fx.Report) -> None:
-        """A cluster that starts anew knows nothing of a node that is missing, and fences it (`startup-fencing`)."""
+        """Track forgotten nodes: a cluster that restarts knows nothing of a missing node, and fences it
+        (`startup-fencing`).
+        """
         if report.code != "view-changed":
             return
         nodes = self._cluster.nodes
@@ -182,8 +204,9 @@ class Health(Observer):
                 self.excuse(node)
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        is_orphan = target in self._cluster.remotes and bool(self._excused)  # nobody may be left to serve it
-        # those who saw it leave may have lost their power since: they have to take it for a node that may serve
+        # No node may be left to host its connection.
+        is_orphan = target in self._cluster.remotes and bool(self._excused)
+        # The nodes that saw it leave may have lost power since, and must then assume that it may be running services.
         has_left = target in self._cluster.nodes and self._cluster.nodes[target].departed
         is_unknown = has_left and (bool(self._excused) or target in self._forgotten)
         if effect.action != "on" and target not in self._excused and not is_orphan and not is_unknown:
@@ -196,10 +219,10 @@ class Health(Observer):
 
 
 class Calm(Observer):
-    """Checks that no service is stopped after a harmless act: a restart of the cluster's own processes, an upgrade, or a resource that
-    never ran.
+    """Checks that no service is stopped by a non-disruptive scenario.
 
-    `expected` names the act while this is checked.
+    Examples are a restart of the cluster's own processes, an upgrade, or adding a resource that never runs. `expected`
+    is the name of the scenario while the check is active.
     """
 
     def __init__(self) -> None:
@@ -213,7 +236,11 @@ class Calm(Observer):
 
 
 class Restless(Observer):
-    """No endless loop of transitions. Two halves of a cluster that both may go on take a remote node from each other again and again."""
+    """Checks that there is no endless loop of transitions.
+
+    The check is off while split brain is accepted, because two partitions that both continue keep taking a remote node
+    from each other.
+    """
 
     def __init__(self, cluster: SimulatedCluster, owners: Owners) -> None:
         self._cluster = cluster
@@ -233,19 +260,23 @@ class Restless(Observer):
 
 
 class Races(Observer):
-    """Checks that one of two nodes is left when they lose each other."""
+    """Checks that one of two nodes survives when they lose contact with each other."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._shooters: dict[str, tuple[int, str]] = {}  # who is to be switched off: since when, by whom
-        self._shots: dict[str, tuple[int, str]] = {}  # who has lost its power so: when, by whom
+        self._shooters: dict[str, tuple[int, str]] = {}  # Target -> (time of the request, requester).
+        self._shots: dict[str, tuple[int, str]] = {}  # Fenced node -> (time of the power cut, requester).
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
             self._shooters[target] = (self._cluster.world.now, by)
 
     def lost_power(self, node: str) -> None:
-        """An order that a device has not carried out soon has failed. One that was given after the next boot has another reason."""
+        """Check for mutual fencing.
+
+        A request that the device did not execute promptly has failed, and one that was made after the next boot has a
+        different cause. Neither counts.
+        """
         now = self._cluster.world.now
         ordered, by = self._shooters.pop(node, (0, ""))
         if len(self._cluster.nodes) != 2 or not by or now - ordered > SHOT_NS:
@@ -257,9 +288,9 @@ class Races(Observer):
 
 
 class Frozen(Observer):
-    """Checks the policy freeze, however it is spelled: a node without quorum stops nothing that should run as it does.
+    """Checks no-quorum-policy=freeze, in any letter case: a node without quorum stops nothing that runs as configured.
 
-    A node in standby is still emptied: a person has asked for that.
+    A node in standby is still evacuated, because an operator has asked for that.
     """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
@@ -288,7 +319,7 @@ class Frozen(Observer):
 
 
 class Watched(Observer):
-    """What runs is looked at, as often as it is configured."""
+    """Checks that every running resource is monitored as often as configured."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
@@ -299,7 +330,7 @@ class Watched(Observer):
             self._looked[node, effect.resource] = self._cluster.world.now
 
     def check(self, configuration: Any) -> None:
-        """All has been at rest for longer than `WATCHED_NS`."""
+        """Run the check. The cluster must have been idle for longer than `MONITOR_GAP_NS`."""
         monitored = {
             op.getparent().getparent().get("id")
             for op in configuration.iterfind("resources//operations/op[@name='monitor']")

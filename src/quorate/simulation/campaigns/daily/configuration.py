@@ -1,6 +1,7 @@
-"""Configurations as administrators write them: a few services of different kinds, drawn by the seed.
+"""Random but realistic configurations for the daily campaign: a few services of different kinds, drawn from the seed.
 
-Each function gives one top element of the resources section, with the constraints that belong to it.
+Each function in `PIECES` returns one piece: a top-level element of the resources section, with its constraints. Pieces
+are requested by the names of these functions.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ INTERVAL_S = 10
 
 
 class Piece(msgspec.Struct, frozen=True, kw_only=True):
-    """`xml` of one top resource, `constraints` of it."""
+    """The XML of a top-level resource and of its constraints."""
 
     id: str
     xml: str
@@ -23,7 +24,7 @@ class Piece(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def pairs(holder: str, tag: str, values: dict[str, str]) -> str:
-    """A set of nvpairs with the ids that the shell makes."""
+    """Return a set of nvpairs, with the ids that the crm shell would generate."""
     id = holder if tag == "cluster_property_set" else f"{holder}-{tag}"
     inner = "".join(f'<nvpair id="{id}-{name}" name="{name}" value="{value}"/>' for name, value in values.items())
     return f'<{tag} id="{id}">{inner}</{tag}>' if values else ""
@@ -54,7 +55,7 @@ def primitive(
 
 
 def web(names: Sequence[str], luck: random.Random) -> Piece:
-    """A group: an address that needs its parameter, and what listens on it."""
+    """Return a group of an IP address, which needs its parameter, and a server that listens on it."""
     members = primitive("vip", "Address", {"ip": "10.0.0.100"}) + primitive(
         "httpd", luck.choice(("Service", "Reloads")), {"setting": "a"}
     )
@@ -62,7 +63,7 @@ def web(names: Sequence[str], luck: random.Random) -> Piece:
 
 
 def database(names: Sequence[str], luck: random.Random) -> Piece:
-    """A replicated database, and an application behind its promotion."""
+    """Return a replicated database and, usually, an application that is ordered after its promotion."""
     watched = operation("db", "monitor", 11, 20, role="Promoted") + operation("db", "promote", 0, 30)
     meta = {"promotable": "true", "notify": "true", "interleave": "true"}
     xml = f'<clone id="ms">{pairs("ms", "meta_attributes", meta)}{primitive("db", "Database", operations=watched)}</clone>'
@@ -76,11 +77,12 @@ def database(names: Sequence[str], luck: random.Random) -> Piece:
 
 
 def everywhere(names: Sequence[str], luck: random.Random) -> Piece:
+    """Return a clone that runs on every node."""
     return Piece(id="all", xml=f'<clone id="all">{primitive("agent", "Service")}</clone>')
 
 
 def layers(names: Sequence[str], luck: random.Random) -> Piece:
-    """Storage in layers on every node: a group inside a clone, and perhaps what stands on it."""
+    """Return layered storage on every node (a cloned group) and, sometimes, a resource that depends on it."""
     members = primitive("volumes", "Service") + primitive("files", luck.choice(("Service", "Heavy")), {"setting": "a"})
     xml = f'<clone id="storage">{pairs("storage", "meta_attributes", {"interleave": "true"})}<group id="layers">{members}</group></clone>'
     if luck.random() < 0.5:
@@ -91,28 +93,28 @@ def layers(names: Sequence[str], luck: random.Random) -> Piece:
 
 
 def slow(names: Sequence[str], luck: random.Random) -> Piece:
-    """A service whose start takes most of a minute."""
+    """Return a service whose start takes most of a minute."""
     return Piece(id="big", xml=primitive("big", "Slow", operations=operation("big", "start", 0, 120)))
 
 
 def guest(names: Sequence[str], luck: random.Random) -> Piece:
-    """A virtual machine that moves alive."""
+    """Return a virtual machine that live-migrates."""
     return Piece(id="vm", xml=primitive("vm", "Guest", meta={"allow-migrate": "true"}))
 
 
 def strict(names: Sequence[str], luck: random.Random) -> Piece:
-    """One failure sends it away, until the failure is old enough."""
+    """Return a service that leaves a node after one failure, until that failure expires."""
     meta = {"migration-threshold": "1", "failure-timeout": "20s"}
     return Piece(id="mail", xml=primitive("mail", "Service", meta=meta, monitor_s=5))
 
 
 def blocking(names: Sequence[str], luck: random.Random) -> Piece:
-    """A failure waits for a person."""
+    """Return a service with on-fail=block, so that a failure waits for an operator."""
     return Piece(id="bank", xml=primitive("bank", "Service", monitor_s=5, on_fail="block"))
 
 
 def chain(names: Sequence[str], luck: random.Random) -> Piece:
-    """Two services, one after the other, wherever they are."""
+    """Return two services that start one after the other, on any nodes."""
     order = '<rsc_order id="store-first" first="store" then="shop"/>'
     apart = '<rsc_colocation id="shop-apart" rsc="shop" with-rsc="store" score="-100"/>' if luck.random() < 0.7 else ""
     xml = primitive("store", "Service") + primitive("shop", "Heavy")
@@ -136,11 +138,11 @@ PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
     chain,
     plain,
 )
-REMOTE = "edge"  # a machine that is no member
+REMOTE = "edge"  # The name of the remote node.
 
 
 def remote_site(luck: random.Random) -> Piece:
-    """A remote node, and a service that prefers it."""
+    """Return a remote node, and a service that prefers it."""
     operations = operation(REMOTE, "monitor", INTERVAL_S, 30) + operation(REMOTE, "start", 0, 120)
     agent = 'class="ocf" provider="pacemaker" type="remote"'
     connection = f'<primitive id="{REMOTE}" {agent}><operations>{operations}</operations></primitive>'
@@ -152,11 +154,15 @@ def remote_site(luck: random.Random) -> Piece:
     )
 
 
-INSIDE = "ledger"  # the database in a bundle
+INSIDE = "ledger"  # The id of the database inside the bundle.
 
 
 def bundle(luck: random.Random) -> Piece:
-    """A replicated database in two containers: with addresses of their own or without, with its scores on the machines or inside."""
+    """Return a replicated database in two containers.
+
+    The containers may have their own addresses, and the promotion scores are set either on the hosts or in the
+    containers.
+    """
     watched = operation(INSIDE, "monitor", 11, 20, role="Promoted") + operation(INSIDE, "promote", 0, 30)
     network = luck.choice(('control-port="3124"', 'ip-range-start="10.0.1.1"'))
     meta = pairs("box", "meta_attributes", luck.choice(({}, {"container-attribute-target": "host"})))
@@ -175,11 +181,11 @@ def power(names: Sequence[str]) -> str:
 
 
 def in_capitals(cib: bytes) -> bytes:
-    """Writes the names of the nodes in the fence device's list in capitals, as some hypervisors have them."""
+    """Return the CIB with the fence device's host list in upper case, as some hypervisors have it."""
     return re.sub(rb'(name="pcmk_host_list" value=")([^"]*)', lambda found: found[1] + found[2].upper(), cib)
 
 
-# what every cluster of ours is born with
+# The options that every new quorate cluster starts with.
 BIRTH = {
     "have-watchdog": "false",
     "dc-version": "quorate-0.1.0",
@@ -191,7 +197,7 @@ BIRTH = {
 def document(
     names: Sequence[str], pieces: Sequence[Piece], options: dict[str, str], stickiness: int, remotes: Sequence[str] = ()
 ) -> bytes:
-    """A whole CIB, without status."""
+    """Return a complete CIB with an empty status section."""
     nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
     defaults = pairs("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})
     return (
@@ -204,7 +210,7 @@ def document(
 
 
 def draw(names: Sequence[str], luck: random.Random, needed: Sequence[str] = (), has_remote: bool = False) -> bytes:
-    """The configuration of a seed. `needed`: these pieces in any case."""
+    """Draw the configuration for a seed. `needed` names pieces that must be included."""
     chosen = luck.sample(PIECES, luck.choice((2, 2, 3)))
     wanted = [make for make in PIECES if make.__name__ in needed and make not in chosen]
     pieces = [make(names, luck) for make in [*wanted, *chosen][:3]]

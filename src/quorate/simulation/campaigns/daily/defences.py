@@ -1,4 +1,8 @@
-"""Scenarios about what keeps nodes apart: a stop that really fails, a power switch that does not work for a while, no defence at all."""
+"""Daily-campaign scenarios about split-brain protection: a stop that fails, a fence device that fails for a while, and
+no fencing at all.
+
+Each scenario returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +18,8 @@ from .run import Day
 from .scenarios import BACK_S, Act, configuration_of, cut_off, heal, returns
 
 LETTER = "sbd"
-FENCED_S = 30  # within so long a node is fenced on which something cannot be stopped, its other stops included
-ATTEMPT_S = 65  # the longest that one attempt of a device that hangs takes
+FENCED_S = 30  # A node with a failed stop is fenced within this time, which includes its other stops.
+ATTEMPT_S = 65  # The longest that one attempt with a hanging device takes.
 COPIED = {"no-quorum-policy": "ignore", "stonith-enabled": "false"}
 INSISTING = "two-nodes-without-defence"
 
@@ -34,7 +38,7 @@ def _until(day: Day, is_so: Callable[[], bool], seconds: int) -> bool:
 
 
 def stop_that_fails(day: Day) -> str:
-    """What cannot be stopped costs its node the power, once. Then it runs elsewhere."""
+    """Make a stop fail. The node must be fenced exactly once, and the resource must then run elsewhere."""
     if not day.is_well():
         return ""
     resource = day.luck.choice(_alone(day, "one", "httpd", "store", "shop", "mail") or [""])
@@ -60,7 +64,7 @@ def stop_that_fails(day: Day) -> str:
 
 
 def device_fails(day: Day) -> str:
-    """A node is lost while its power switch does not work: nobody has its services until the switch works again."""
+    """Lose a node while its fence device is broken. No other node may start its services until the device works again."""
     if not day.is_well():
         return ""
     resource = day.luck.choice(_alone(day, "one", "vip", "vm", "mail", "app") or [""])
@@ -79,15 +83,18 @@ def device_fails(day: Day) -> str:
     if not is_cut and not day.cluster.places[owner].machine.is_on and (others := day.cluster.owners(resource)):
         day.must(f"{owner} is lost and could not be fenced", f"{resource} is active on {others[0]}", "not-awaited")
     trouble.mend(day.cluster)
-    # each pause between two attempts is as long as all before it
+    # Each pause between two attempts is as long as all earlier ones together.
     returns(day, resource, broken + BACK_S + hangs * ATTEMPT_S, f"was on {owner}, whose power switch works again")
     heal(day)
     return f"{owner} is {'cut off' if is_cut else 'without power'}, and its power switch {'hangs' if hangs else 'fails'} for {broken} s"
 
 
 def feigned_fencing(day: Day) -> str:
-    """A cluster with SBD was taken over, and `fence_sbd` is left, which writes a letter that nobody reads. The power switch does not work:
-    nobody has what runs on a node that is cut off, until it works again."""
+    """Leave `fence_sbd` configured after a migration from SBD, so that it writes a poison pill that nothing reads.
+
+    A node is cut off while the real fence device is broken. No other node may start its services until that device
+    works again.
+    """
     resource = day.luck.choice(_alone(day, "one", "vip", "vm", "mail", "app") or [""]) if day.is_well() else ""
     hosts = pairs(LETTER, "instance_attributes", {"pcmk_host_list": " ".join(day.names), "devices": "/dev/sbd"})
     if not resource or not day.write(
@@ -118,10 +125,10 @@ def without_letter(day: Day) -> None:
 
 
 def dies_meanwhile(day: Day) -> str:
-    """A node is lost and its power switch hangs; elsewhere a service dies that has nothing to do with it: it does not wait."""
+    """Crash a service while the fencing of an unrelated lost node hangs. Its recovery must not wait for that fencing."""
     if (
         day.cluster.remotes or not day.is_well()
-    ):  # it may have its place on the remote node, whose new host waits for the fencing
+    ):  # The service may belong on the remote node, whose new host waits for the fencing.
         return ""
     configuration = configuration_of(day)
     stays = configuration is not None and configuration.xpath(
@@ -146,7 +153,10 @@ def dies_meanwhile(day: Day) -> str:
 
 
 def without_defence(day: Day) -> str:
-    """The options of an often copied article, and then a cut: nothing runs twice, unless the operator has insisted on it."""
+    """Disable fencing and quorum, as a widely copied article does, and cut a node off.
+
+    Nothing may run twice, unless the operator has explicitly accepted that risk.
+    """
     if not day.is_well() or day.crm(
         "-F configure property " + " ".join(f"{name}={value}" for name, value in COPIED.items())
     ):
@@ -164,7 +174,7 @@ def without_defence(day: Day) -> str:
 
 
 def with_defence(day: Day) -> None:
-    """What was copied is taken back."""
+    """Turn fencing and the quorum policy back on, and withdraw the acceptance of the risk."""
     configuration = configuration_of(day)
     options = (
         {}

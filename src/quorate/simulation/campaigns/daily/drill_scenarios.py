@@ -1,7 +1,9 @@
-"""Takeovers that are tried while something fails, and whose leader is never heard of again: the service comes home all the same.
+"""A daily-campaign scenario in which a drill (a failover rehearsal) is abandoned by its leader, possibly while
+something else fails.
 
-The drill is what `quorate drill` writes (`model/cib/detour`). Nobody measures, and nobody takes it back. In every third one, the
-power of the home is cut, and it boots at once.
+The service must still return to its home node. The scenario writes the same constraint as `quorate drill`
+(`model/cib/detour`), but nothing measures the drill or removes the constraint. In every third drill (a hard one) the
+home node's power is cut, and it boots at once.
 """
 
 from __future__ import annotations
@@ -18,26 +20,26 @@ from .scenarios import Act, lose_power
 from .strangers import _alone
 
 AWAY_S, BACK_S = (20, 60), 90
-LATE_S = 45  # a look at the wall clock, and the move itself
-EARLY_S = 2  # wall clocks turn at their own seconds
-HARD_S = 60  # more time away: the home is fenced, and boots
+LATE_S = 45  # Time for the cluster to check the wall clock, and for the move itself.
+EARLY_S = 2  # The nodes' wall clocks do not tick over at the same instant.
+HARD_S = 60  # The extra time of a hard drill, in which the home node is fenced and boots.
 MARK = "drill-simulated"
 TROUBLES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
 def left_drill(day: Day) -> str:
-    """The one who leads the drill dies as soon as it has begun. Perhaps a node or a process dies meanwhile, too."""
+    """Start a drill whose leader dies at once. Sometimes a node or a process also dies during it."""
     resource = day.luck.choice(_alone(day) or [""]) if day.is_well() else ""
     owners = day.cluster.owners(resource) if resource else ()
     if len(owners) != 1 or owners[0] not in day.cluster.nodes:
         return ""
     (home,) = owners
     target = day.luck.choice([name for name in day.names if name != home])
-    is_alone = day.luck.random() < 0.5  # nothing else fails
+    is_alone = day.luck.random() < 0.5  # Nothing else fails.
     begun = day.world.now
     is_hard = (
         random.Random(f"{day.seed}/drill/{begun}").random() < 1 / 3
-    )  # a stream of its own: the other days are as they were
+    )  # A separate random stream, so that other days are unchanged.
     turn = day.cluster.nodes[home].wall + day.luck.randint(*AWAY_S) + HARD_S * is_hard
     away_s = turn - day.cluster.nodes[home].wall
     if is_hard and not _marked(day, home):
@@ -82,7 +84,7 @@ def _marked(day: Day, home: str) -> bool:
 
 
 def _may_run(day: Day, resource: str, target: str) -> bool:
-    """No constraint keeps it from there: other than that all places are equal."""
+    """Return whether no constraint could keep the resource off `target`. Apart from constraints, all nodes are equal."""
     manager = day.cluster.nodes[target].manager
     if manager is None:
         return False

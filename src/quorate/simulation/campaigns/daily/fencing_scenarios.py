@@ -1,4 +1,8 @@
-"""Acts about what must wait for a fencing, and what need not. They are drawn only when they are asked for by name."""
+"""Daily-campaign scenarios about what must wait for fencing and what need not. They are drawn only when they are
+requested by name.
+
+Each scenario returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +16,17 @@ from .late_scenarios import JOINS_S, NEEDED
 from .run import Day
 from .scenarios import Act, _resources, lose_power, returns
 
-REFUSES_MS = (1_200, 2_500)  # from the cut: the loss is noticed after a second, so one to five orders are refused
+# Counted from the partition. The loss is noticed after a second, so one to five requests are refused.
+REFUSES_MS = (1_200, 2_500)
 RACE_S = 40
-UNFENCED_S = 40  # longer than the fencing delay of two nodes, a failed attempt and a start
-DOUBT_S = 100  # a probe, a stop, two more questions with their pauses, and a fencing
+UNFENCED_S = 40  # Longer than the two-node fencing delay, a failed attempt and a start together.
+DOUBT_S = 100  # Time for a probe, a stop, two more probes with their pauses, and a fencing.
 
 
 def refused_fencing(day: Day) -> str:
-    """Two nodes lose each other, and the fence device refuses the first orders. The node that serves must survive."""
+    """Partition two nodes while the fence device refuses the first requests. The node that runs the services must
+    survive.
+    """
     if len(day.names) != 2 or day.cluster.remotes or not day.is_well():
         return ""
     counts = {name: len(node.machine.services) for name, node in day.cluster.nodes.items()}
@@ -46,8 +53,10 @@ def refused_fencing(day: Day) -> str:
 
 
 def started_at_boot(day: Day) -> str:
-    """A node boots and starts a service by itself, and there the agent only fails. The cluster must start no further instance, whatever
-    happens to the healthy one, and must end the stray one."""
+    """Boot a node that starts a service by itself, and on which the agent always fails.
+
+    The cluster must start no further instance, whatever happens to the healthy one, and must stop the stray one.
+    """
     cluster = day.cluster
     if cluster.remotes or not day.is_sticky or not day.is_well() or len(cluster.owners("one")) != 1:
         return ""
@@ -80,7 +89,9 @@ def started_at_boot(day: Day) -> str:
 
 
 def unfenced_loss(day: Day) -> str:
-    """A node loses its power while the fence device fails. A service with `requires=quorum` fails over, and one with the default waits."""
+    """Cut a node's power while the fence device fails. A service with `requires=quorum` must fail over, and one with
+    the default must wait.
+    """
     if day.cluster.remotes or not day.is_well() or len(day.cluster.owners("one")) != 1:
         return ""
     if "light" not in _resources(day) and day.crm("-F configure primitive light ocf:simulated:Service"):
@@ -88,7 +99,7 @@ def unfenced_loss(day: Day) -> str:
     told = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)
     day.crm(
         "resource meta light delete requires"
-    )  # with it, the troubles of other acts may rightly give the service two owners
+    )  # Otherwise the faults of other scenarios could legitimately make it run twice.
     return told
 
 

@@ -1,4 +1,8 @@
-"""A node boots, and what its agents need is not there yet: a daemon, a mount, a name server. Their probes fail or hang."""
+"""Daily-campaign scenarios in which a node boots before what its agents need is ready, such as a daemon, a mount or a
+name server.
+
+The probes on that node fail or hang. Each scenario returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +14,14 @@ from .scenarios import Act, lose_power, returns
 
 NEEDED = ("monitor", "stop", "start")
 JOINS_S = 40
-PATIENCE_S = 170  # a probe, a stop, two more questions with their pauses, a fencing and a start
+PATIENCE_S = 170  # Time for a probe, a stop, two more probes with their pauses, a fencing and a start.
 LOOK_MS = 200
 
 
 def late_daemon(day: Day) -> str:
-    """What was never seen running there is no reason to stop what runs elsewhere."""
+    """Make an agent fail for a while on a rebooted node. The service was never seen running there, so it must not be
+    stopped elsewhere.
+    """
     if not day.is_sticky or not day.is_well():
         return ""
     resource = day.luck.choice(
@@ -44,8 +50,10 @@ def late_daemon(day: Day) -> str:
 
 
 def never_ready(day: Day) -> str:
-    """All lose their power. On one node an agent only fails from then on, and nobody knows whether the service runs there. Another node
-    has it all the same after a while."""
+    """Cut the power of all nodes, after which an agent always fails on one of them.
+
+    It is unknown whether the service runs there, but another node must still start it eventually.
+    """
     resource = day.luck.choice([each for each in ("one", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""])
     if not resource or day.cluster.remotes or not day.is_well():
         return ""

@@ -1,6 +1,10 @@
-"""Planted bugs in an administrator's daily work: each breaks what keeps one kind of fault away, and the simulated days must see it.
+"""Mutants for the simulation of daily administration (`quorate simulate --daily`).
 
-They replace functions of the core and of the tools for the time of a run, which themselves have no hooks for it.
+Each mutant disables one safeguard, and the simulation must detect the result. A mutant returns patches that replace
+functions of the core and the tools for one run, so that code needs no test hooks.
+
+The arguments of `@bug` are a description, the scenarios to run, and optionally the pieces of configuration to run them
+with. The function's name, with hyphens, is the mutant's name on the command line.
 """
 
 from __future__ import annotations
@@ -52,6 +56,7 @@ bug = functools.partial(register, BUGS)
 
 @bug("each write makes a new plan, also one that changes nothing", "write-the-same", "database")
 def every_write_counts() -> list[Any]:
+    """Treat every CIB write as a change, so that even a no-op triggers a new transition."""
     original = log._change
 
     def change(state: Any, entry: Any, rules: Any) -> Any:
@@ -62,6 +67,7 @@ def every_write_counts() -> list[Any]:
 
 @bug("an agent that sets an attribute to the value that it has makes a new plan", "writing-agent")
 def same_attribute_counts() -> list[Any]:
+    """Treat setting an attribute to its current value as a change."""
     original = log._attribute
     return [
         mock.patch.object(
@@ -72,6 +78,7 @@ def same_attribute_counts() -> list[Any]:
 
 @bug("of several orders in one call of crm_ticket the last one counts", "booth")
 def last_order_counts() -> list[Any]:
+    """Apply only the last of several changes in one call of crm_ticket."""
     original = crm_ticket.order_of
 
     def order_of(parsed: Any) -> Any:
@@ -83,16 +90,19 @@ def last_order_counts() -> list[Any]:
 
 @bug("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
 def tickets_not_held() -> list[Any]:
+    """Do not preserve tickets when all nodes restart in maintenance mode."""
     return [mock.patch.object(saving, "hold_tickets", lambda cib, node, boot_id: None)]
 
 
 @bug("a fence device that has N1 in its list does not know n1", "power stop-that-fails", "capitals plain")
 def device_minds_letters() -> list[Any]:
+    """Make the host lists of fence devices case-sensitive."""
     return [mock.patch.object(devices, "ByNodeName", dict)]
 
 
 @bug("a ban on N1 is about nobody where the node is n1", "ban-in-capitals", "plain")
 def ban_minds_letters() -> list[Any]:
+    """Make node names in location constraints case-sensitive."""
     original = locations.unpack_single
 
     def unpack_single(ws: Any, element: Any, rsc: Any, role_text: Any, match: Any, set_score: Any = None) -> None:
@@ -104,6 +114,7 @@ def ban_minds_letters() -> list[Any]:
 
 @bug("a ban with a date that cannot be read holds on every node", "unreadable-ban")
 def unreadable_date_bans() -> list[Any]:
+    """Treat a location rule with an invalid date as satisfied."""
     return [
         mock.patch.object(
             locations, "evaluate_rule", lambda rule, given: evaluate_rule(rule, given) or bool(given.problems)
@@ -113,6 +124,7 @@ def unreadable_date_bans() -> list[Any]:
 
 @bug("the DC does not look again when the time of a rule comes", "left-drill", "plain")
 def dates_not_awaited() -> list[Any]:
+    """Do not rerun the scheduler when a date rule changes its result."""
     return [
         mock.patch.object(scheduler_runs.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))
     ]
@@ -120,6 +132,7 @@ def dates_not_awaited() -> list[Any]:
 
 @bug("a drill has a way there, and none back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
+    """Omit the return from the constraint of a drill (a test failover)."""
     return [
         mock.patch.object(
             drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more)
@@ -129,6 +142,7 @@ def no_way_back() -> list[Any]:
 
 @bug("the way there has no end", "left-drill", "plain")
 def drill_without_end() -> list[Any]:
+    """Never end the outbound phase of a drill's constraint."""
     return [
         mock.patch.object(
             drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more)
@@ -138,6 +152,8 @@ def drill_without_end() -> list[Any]:
 
 @bug("a hard drill has only the way back, so a home that boots at once gets the service", "left-drill", "plain")
 def hard_drill_stays() -> list[Any]:
+    """Omit the preference for the target from the constraint of a hard drill."""
+
     def way(resource: str, home: str, target: str, *, mark: str, **times: Any) -> bytes:
         return detour(resource, home, None if mark else target, **times)
 
@@ -146,21 +162,25 @@ def hard_drill_stays() -> list[Any]:
 
 @bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
 def hard_drill_moves_first() -> list[Any]:
+    """Apply the constraint of a hard drill without waiting for the power cut."""
     return [mock.patch.object(drill_scenarios, "detour", lambda *given, mark, **times: detour(*given, **times))]
 
 
 @bug("an updater acts on a step that is not committed", "update", "plain")
 def update_before_commit() -> list[Any]:
+    """Let a node's updater act on an update step before it is committed."""
     return [mock.patch.object(Updating, "stands", property(lambda self: self._cluster.situation.rights.write))]
 
 
 @bug("a step of an update counts, from whichever state it was decided", "update", "plain")
 def update_twice_begun() -> list[Any]:
+    """Accept an update step even if it was decided from an outdated state."""
     return [mock.patch.object(guard, "follows", lambda cib, operation: True)]
 
 
 @bug("the mark that empties a node goes when the node leaves", "update", "everywhere")
 def update_mark_dropped() -> list[Any]:
+    """Clear the marker that keeps services off a node as soon as the node starts installing."""
     enter = steps.enter
 
     def entered(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
@@ -171,22 +191,26 @@ def update_mark_dropped() -> list[Any]:
 
 @bug("a node installs while it is a member", "update", "plain")
 def update_as_member() -> list[Any]:
+    """Install packages without leaving the cluster first."""
     return [mock.patch.dict(updater.FIRST_TASKS, {UpdateStep.INSTALLING: updater.Task.INSTALL})]
 
 
 @bug("a node that is late takes services when it comes after all", "bad-update", "everywhere")
 def update_late_forgiven() -> list[Any]:
+    """Let a node that missed its update deadline take services when it returns."""
     late = steps.late
     return [mock.patch.object(steps, "late", lambda run, seen: msgspec.structs.replace(late(run, seen), emptied=""))]
 
 
 @bug("an update does not look at failures of services", "bad-update", "plain")
 def update_sees_no_failure() -> list[Any]:
+    """Hide service failures from the update."""
     return [mock.patch.object(sight, "failures_in", lambda cib: ())]
 
 
 @bug("a node reboots when any node has its turn", "reboots-at-once", "plain")
 def reboot_out_of_turn() -> list[Any]:
+    """Let a node reboot when any node has permission to."""
     return [
         mock.patch.object(
             updater.Updater, "may_reboot", lambda self, seen: seen is not None and seen.updates.rebooting is not None
@@ -196,6 +220,7 @@ def reboot_out_of_turn() -> list[Any]:
 
 @bug("who leaves cleanly counts as empty, whatever runs there", "maintenance-ends-too-early unmanaged-upgrade")
 def leaver_is_empty() -> list[Any]:
+    """Assume that a node that leaves cleanly runs no resources."""
     return [mock.patch.object(log, "held", lambda cib, node: ())]
 
 
@@ -204,16 +229,19 @@ def leaver_is_empty() -> list[Any]:
     "reload",
 )
 def reload_forgets() -> list[Any]:
+    """Treat a reloaded manager like a killed one, so that its resources show as stopped until they are probed."""
     return [mock.patch.object(establish, "is_replaced", lambda cib, node: False)]
 
 
 @bug("who is reloaded counts as one that still watches its services", "reload")
 def reload_keeps_monitors() -> list[Any]:
+    """Assume that a reloaded manager still runs its recurring monitors."""
     return [mock.patch.object(establish, "hand_over", lambda cib, node, active, arrivals: None)]
 
 
 @bug("neither a new plan nor its stops wait until it is known what runs", "restart-manager refresh", "chain")
 def probes_not_awaited() -> list[Any]:
+    """Let new transitions and their stops proceed without waiting for probes."""
     return [
         mock.patch.object(Transition, "has_probes", False),
         mock.patch.object(probe_orders, "_doubt_stops_nobody", lambda ws, doubted: None),
@@ -222,11 +250,13 @@ def probes_not_awaited() -> list[Any]:
 
 @bug("a monitor that a stop has ended before it answered is shown as under way", "stop-while-looked-at")
 def ended_monitor_stays() -> list[Any]:
+    """Keep a monitor as pending after a stop has cancelled it."""
     return [mock.patch.object(status, "drop_pending_monitors", lambda cib, node, resource: None)]
 
 
 @bug("a backup that is brought back tells what runs where", "backup")
 def status_of_the_backup() -> list[Any]:
+    """Accept the status section of a restored backup."""
     return [mock.patch.object(guard, "brings_a_status", lambda operation: False)]
 
 
@@ -236,6 +266,8 @@ def status_of_the_backup() -> list[Any]:
     "chain",
 )
 def instances_forgotten() -> list[Any]:
+    """Make clearing a primitive's history also clear that of the clone instances that it has become."""
+
     def concerns(self: HistoryCleared, resource: str) -> bool:
         return self.resource in (None, resource, resource.rpartition(":")[0])
 
@@ -244,21 +276,25 @@ def instances_forgotten() -> list[Any]:
 
 @bug("a resource that is no longer configured is stopped without its parameters", "delete rename address-then-clone")
 def orphan_without_parameters() -> list[Any]:
+    """Stop a removed resource without the parameters that it was started with."""
     return [mock.patch.object(activity, "as_it_runs", lambda request, began, seen: request)]
 
 
 @bug("an agent that only fails on a node since its boot has the service running there", "late-daemon", "plain")
 def failed_probe_condemns() -> list[Any]:
+    """Treat a resource as active on a node where its probe has only failed since boot."""
     return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts: {})]
 
 
 @bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
+    """Wait forever for an agent whose probes keep failing."""
     return [mock.patch.object(pipeline, "give_up_waiting", lambda ws: None)]
 
 
 @bug("a service is started although another node is in doubt about it", "started-at-boot", "plain")
 def starts_despite_doubt() -> list[Any]:
+    """Start a resource while its state on another node is unknown."""
     return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
 
 
@@ -266,21 +302,25 @@ def starts_despite_doubt() -> list[Any]:
     "a node stays in doubt about a service for ever, as long as the service runs elsewhere", "started-at-boot", "plain"
 )
 def doubt_never_ends() -> list[Any]:
+    """Never resolve a resource's unknown state on a node while it runs elsewhere."""
     return [mock.patch.object(doubts, "PATIENCE", 1_000)]
 
 
 @bug("each start needs the right to take over, whatever its resource requires", "unfenced-loss", "plain")
 def requires_ignored() -> list[Any]:
+    """Ignore `requires`, so that every start needs the full permission to fail over."""
     return [mock.patch.object(graph, "lower_start_right", lambda ws, rsc, task: "")]
 
 
 @bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")
 def promotion_is_done() -> list[Any]:
+    """Treat a promotion in flight as complete when a new transition is computed."""
     return [mock.patch.object(under_way, "lasting", lambda ws: frozenset())]
 
 
 @bug("what follows a promotion is told without saying who was promoted", "turmoil-while-promoting", "database")
 def notifications_say_nothing() -> list[Any]:
+    """Omit the promotion details from clone notifications."""
     original = asking.action_request
 
     def action_request(action: Any, key: str) -> Any:
@@ -293,6 +333,7 @@ def notifications_say_nothing() -> list[Any]:
 
 @bug("what a former DC did not tell is told by nobody", "turmoil-while-promoting", "database")
 def nobody_tells_it() -> list[Any]:
+    """Drop the notifications that a previous DC did not send."""
     return [mock.patch.object(firing, "belated", lambda *known: iter(()))]
 
 
@@ -300,6 +341,7 @@ def nobody_tells_it() -> list[Any]:
     "the controller reads for itself whether there is fencing: a word that it does not know is no", "power cut misspell"
 )
 def option_read_twice() -> list[Any]:
+    """Parse stonith-enabled separately in the controller, treating an invalid value as false."""
     original = Controller.options
 
     def options(self: Controller, state: Any) -> Any:
@@ -312,6 +354,7 @@ def option_read_twice() -> list[Any]:
 
 @bug("a group is stopped without those of its members that have a word of their own", "stop-group", "web")
 def members_left_out() -> list[Any]:
+    """Stop a group without those members that have their own target-role."""
     return [mock.patch.object(parameters, "_targets", lambda element, name, kind, verb: [(element, "")])]
 
 
@@ -321,11 +364,13 @@ def members_left_out() -> list[Any]:
     "blocking",
 )
 def cleanup_leaves_it_failing() -> list[Any]:
+    """Make cleanup ignore monitors that are still failing, so that the failure is reported again."""
     return [mock.patch.object(resource_changes, "_failing", lambda *asked: [])]
 
 
 @bug("an agent that cannot take over parameters is asked to, and its refusal counts as done", "set-parameter")
 def reload_of_what_cannot() -> list[Any]:
+    """Reload an agent that does not support it, and treat its refusal as success."""
     facts, outcome = results.read_facts, results.outcome
 
     def read_facts(xml: bytes) -> Any:
@@ -344,22 +389,26 @@ def reload_of_what_cannot() -> list[Any]:
     "strict",
 )
 def looks_too_early() -> list[Any]:
+    """Recheck one second before a failure expires, and so miss the expiry."""
     original = WorkingSet.recheck
     return [mock.patch.object(WorkingSet, "recheck", lambda self, at: original(self, None if at is None else at - 1))]
 
 
 @bug("a new plan waits for everything that is under way", "recovery", "slow plain")
 def waits_for_the_slow() -> list[Any]:
+    """Make a new transition wait for all actions in flight."""
     return [mock.patch.object(Controller, "_awaits_a_moment", lambda self, transition, now: transition.is_blocked)]
 
 
 @bug("what fails again and again is tried at full speed", "endless")
 def no_pause() -> list[Any]:
+    """Retry failing actions without backoff."""
     return [mock.patch.object(Backoff, "until", lambda self, action, now: 0)]
 
 
 @bug("the node of a killed engine is fenced at once", "restart-engine")
 def engine_not_awaited() -> list[Any]:
+    """Fence a node at once instead of waiting for its engine to restart."""
     return [mock.patch.object(EngineRestarts, "look", lambda self, presences, patience_ns, now: None)]
 
 
@@ -367,16 +416,19 @@ def engine_not_awaited() -> list[Any]:
     "what is ordered behind a lost node's services is stopped while its fencing is held back", "restart-engine", "chain"
 )
 def stops_before_fencing() -> list[Any]:
+    """Stop the resources that are ordered after a lost node's resources while its fencing is still held back."""
     return [mock.patch.object(Absence, "_now_spared", lambda self, situation, now, state: frozenset())]
 
 
 @bug("of two nodes that lose each other neither gives the other a head start", "cut")
 def no_head_start() -> list[Any]:
+    """Remove the fencing delay that decides a fence race between two nodes."""
     return [mock.patch.object(race, "head_start_ms", lambda *facts, **named: 0)]
 
 
 @bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
 def no_retry_in_turn() -> list[Any]:
+    """Make the active node wait for its next fencing turn after one refused attempt."""
     original = Turns.wait_ns
     return [
         mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))
@@ -385,6 +437,7 @@ def no_retry_in_turn() -> list[Any]:
 
 @bug("what has failed is tried as if for the first time", "stubborn")
 def each_failure_is_new() -> list[Any]:
+    """Reset the backoff after every failure."""
     original = Controller._count
 
     def count(self: Controller, event: Any, now: int, state: Any) -> None:
@@ -397,21 +450,25 @@ def each_failure_is_new() -> list[Any]:
 
 @bug("without any defence all is started that can be", "without-defence")
 def undefended_all_the_same() -> list[Any]:
+    """Start resources although the cluster has no protection against split brain."""
     return [mock.patch.object(pipeline, "note_refused", lambda ws: None)]
 
 
 @bug("what restarts where it was waits for every fencing", "dies-meanwhile", "plain")
 def restarts_wait_for_fencing() -> list[Any]:
+    """Make a restart on the same node wait for every pending fencing."""
     return [mock.patch.object(fencing, "is_free_of_fencing", lambda ws, rsc, task, node: False)]
 
 
 @bug("the word of a fence device counts that ends nobody", "feigned-fencing", "plain")
 def feigned_fencing_counts() -> list[Any]:
+    """Trust a fence device that reports success without stopping the node."""
     return [mock.patch.object(plan, "is_proof", lambda devices, cib, node: True)]
 
 
 @bug("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")
 def remote_needs_no_fencing() -> list[Any]:
+    """Treat a lost remote node as fenced without fencing it."""
     original = Firing._fence
 
     def fence(self: Firing, transition: Any, action: Any, now: int, state: Any) -> None:
@@ -429,26 +486,31 @@ def remote_needs_no_fencing() -> list[Any]:
     "remote plain",
 )
 def guests_do_not_count() -> list[Any]:
+    """Ignore the resources on remote and guest nodes when deciding a fence race."""
     return [mock.patch.object(last_owners, "remote_names", lambda cib: ())]
 
 
 @bug("when quorate remote was started again, nobody looks what runs there", "remote-restart-and-death", "remote")
 def remote_not_looked_into() -> list[Any]:
+    """Do not probe a remote node after `quorate remote` has restarted on it."""
     return [mock.patch.object(Hosts, "_begun_anew", lambda self, found, here, now: found.open.clear())]
 
 
 @bug("a remote node decides which attributes are private on members", "remote-private", "remote")
 def remote_decides_privacy() -> list[Any]:
+    """Let a remote node decide which attributes are private on the members."""
     return [mock.patch.object(private, "_is_remote", lambda cib, state, node: False)]
 
 
 @bug("nobody calls a remote node that was rebooted", "remote-reboot", "remote")
 def remote_not_called() -> list[Any]:
+    """Never reconnect to a remote node that was rebooted."""
     return [mock.patch.object(Absent, "_look", lambda self, now, cib: [])]
 
 
 @bug("a container whose daemon is silent counts as stopped, and nobody stops it", "bundle-container-hangs")
 def container_not_stopped() -> list[Any]:
+    """Turn the stop of a failed container into a pseudo-action, so that it never runs."""
     original = graph._Builder.render
 
     def render(self: Any, action: Any) -> Any:

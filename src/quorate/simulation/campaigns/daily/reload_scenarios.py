@@ -1,4 +1,8 @@
-"""`quorate reload` in a day: engine and manager of a node are replaced, one after the other, while its services run."""
+"""Daily-campaign scenarios for `quorate reload`, which replaces a node's engine and then its manager while its services
+keep running.
+
+The decorators register them in `scenarios`. Each returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,7 @@ def reload(day: Day) -> str:
 
 @act
 def reload_meanwhile(day: Day) -> str:
-    """A service is stopped, started or dies while the processes of its node are replaced."""
+    """Stop, restart or crash a service while the processes of its node are replaced."""
     name = day.pick(joined=True)
     lives = sorted(day.cluster.nodes[name].machine.services) if name is not None else []
     if name is None or not lives or not _is_good_moment(day):
@@ -68,26 +72,33 @@ def reload_meanwhile(day: Day) -> str:
 
 
 def _is_good_moment(day: Day) -> bool:
-    """The command waits until everybody is here and nobody leaves: else the others might not hear that, and fence who left."""
+    """Return whether all nodes have joined and none is leaving.
+
+    The real command waits for that. Otherwise the other nodes might miss the announcement, and fence the reloading
+    node.
+    """
     managers = [node.manager for node in day.cluster.nodes.values()]
     return all(each is not None and each.situation.synced and not each.leaving for each in managers)
 
 
 def set_mark(day: Day, name: str, value: str | None) -> None:
+    """Set or clear the private attribute that announces a node's reload."""
     serial, request = day.cluster.new_request("reload")
     asked = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=value, private=True, node=name)
     day.cluster.ask(name, asked)
 
 
 def put_right(day: Day) -> None:
-    """The mark goes, as at the end of the command."""
+    """Clear the reload attribute on all nodes, as the command does when it finishes."""
     for name, node in day.cluster.nodes.items():
         if node.manager is not None and is_replaced(node.manager.state.cib, name):
             set_mark(day, name, None)
 
 
 def _look(day: Day, name: str) -> None:
-    """Nobody may take what runs there for stopped, if nothing else goes on."""
+    """Advance time by one poll. If nothing else is going on, check that no node shows the services of `name` as
+    stopped.
+    """
     day.world.run_until(day.world.now + LOOK_NS)
     for other, node in day.cluster.nodes.items() if day.calm.expected else ():
         if node.manager is None or not node.manager.situation.synced:

@@ -1,4 +1,7 @@
-"""What happens to a remote node in a day. Only days that have one draw these."""
+"""Daily-campaign scenarios for a remote node. Only days whose cluster has one draw them.
+
+Each scenario returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +20,15 @@ from . import scenarios
 from .run import Day
 from .scenarios import Act, act, harmless, returns
 
-REMOTE: set[str] = set()
-NOTICED_S = 40  # the loss of the connection, the next monitor, a stop and a start
-LEAVES_S = 30  # the stops of its services
-RACE_S = 30  # by then one of two nodes that have lost each other is off
-BACK_S = 40  # its daemon starts, the cluster calls it, and starts the connection
+REMOTE: set[str] = set()  # The names of these scenarios.
+NOTICED_S = 40  # Time for the loss of the connection, the next monitor, a stop and a start.
+LEAVES_S = 30  # Time to stop its services.
+RACE_S = 30  # By then one of two partitioned nodes has been fenced.
+BACK_S = 40  # Time for its daemon to start, and for the cluster to call it and start the connection.
 
 
 def remote(run: Act) -> Act:
+    """Mark a scenario as one that needs a remote node."""
     REMOTE.add(run.__name__.replace("_", "-"))
     return run
 
@@ -46,7 +50,7 @@ def remote_restart(day: Day) -> str:
 @remote
 @harmless
 def remote_moves(day: Day) -> str:
-    """The connection of a remote node moves to another cluster node, while its services run."""
+    """Move the connection of a remote node to another cluster node while its services run."""
     far, target = _one(day), day.pick(joined=True)
     if far is None or target is None or day.crm(f"resource move {far.name} {target}"):
         return ""
@@ -58,7 +62,7 @@ def remote_moves(day: Day) -> str:
 @remote
 @act
 def remote_cut(day: Day) -> str:
-    """A remote node is out of reach, for a moment or for so long that it is fenced."""
+    """Make a remote node unreachable, either briefly or for so long that it is fenced."""
     far = _one(day)
     if far is None:
         return ""
@@ -66,7 +70,7 @@ def remote_cut(day: Day) -> str:
     seconds = day.luck.choice((2, 6, 14, 30))
     RemoteCut(node=far.name, ns=seconds * SECOND).inject(day.cluster)
     if seconds > 20:
-        day.wait(22_000, 29_000)  # else the end of the day mends it before anybody is sure
+        day.wait(22_000, 29_000)  # Otherwise the end of the day would heal it before the cluster has reacted.
     return f"{far.name} is out of reach for {seconds} s"
 
 
@@ -83,7 +87,7 @@ def remote_power(day: Day) -> str:
 @remote
 @act
 def remote_restart_and_death(day: Day) -> str:
-    """What dies after a restart of the daemon is noticed: somebody looks again."""
+    """Restart the remote daemon, then crash a service. Monitoring must have resumed, so the crash must be noticed."""
     far = _one(day)
     if far is None or not day.is_well():
         return ""
@@ -108,7 +112,9 @@ def remote_restart_and_death(day: Day) -> str:
 @remote
 @act
 def remote_reboot(day: Day) -> str:
-    """A remote node reboots, perhaps for longer than any cluster node tries to connect. It must be connected as soon as it is back."""
+    """Reboot a remote node, possibly for longer than any cluster node keeps trying to connect. It must be reconnected
+    once it is back.
+    """
     far = _one(day)
     if far is None or not day.is_well():
         return ""
@@ -123,7 +129,7 @@ def remote_reboot(day: Day) -> str:
 @remote
 @act
 def remote_gone(day: Day) -> str:
-    """A remote node is out of reach for so long that every cluster node has tried in vain to connect."""
+    """Make a remote node unreachable for so long that every cluster node has failed to connect to it."""
     far = _one(day)
     if far is None or not day.is_well():
         return ""
@@ -141,7 +147,9 @@ def remote_gone(day: Day) -> str:
 @remote
 @act
 def remote_decides(day: Day) -> str:
-    """Two nodes lose each other. What runs on a remote node counts for the one that is connected to it, so that one goes on."""
+    """Partition two nodes. The services on a remote node count toward the priority of its host, so that host must
+    survive.
+    """
     far = _one(day)
     if (
         far is None
@@ -180,7 +188,9 @@ def remote_decides(day: Day) -> str:
 @remote
 @act
 def remote_private(day: Day) -> str:
-    """Root of a remote node sets a private attribute. When a member sets one of that name, the scheduler must still see it."""
+    """Let root on a remote node set a private attribute. When a member sets one of the same name, the scheduler must
+    still see that one.
+    """
     far, member = _one(day), day.pick(joined=True)
     if far is None or far.daemon is None or member is None or not day.is_well():
         return ""
@@ -207,7 +217,7 @@ def remote_private(day: Day) -> str:
 
 
 def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
-    """Soon, and without a word of the administrator."""
+    """Check that the remote node is reconnected soon, without any action by the administrator."""
     end = day.world.now + BACK_S * SECOND
     while not any(
         node.manager is not None and host_of(node.manager.state.cib, far.name) for node in day.cluster.nodes.values()
@@ -218,7 +228,7 @@ def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
 
 
 def put_right(day: Day) -> None:
-    """Plugs in and boots the remote nodes, and then does `scenarios.put_right`."""
+    """Plug in and boot the remote nodes, then call `scenarios.restore`."""
     for far in day.cluster.remotes.values():
         far.is_plugged = True
         far.boot()

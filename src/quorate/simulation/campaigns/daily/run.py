@@ -1,7 +1,8 @@
-"""One day: a cluster with its services, some commands and troubles drawn by the seed, and rest at the end.
+"""One run of the daily campaign (a "day"): a cluster starts, scenarios drawn from the seed run on it, and it must be
+healthy at the end.
 
-Acts come from outside the world's queue: an administrator types a command, waits for its answer, and then does the next thing, at once
-or when the cluster has calmed down.
+Scenarios run outside the world's event queue, like an administrator who types a command, waits for its answer, and then
+does the next thing, either at once or when the cluster is idle.
 """
 
 from __future__ import annotations
@@ -30,22 +31,22 @@ from . import configuration
 from .checkers import SETTLED_NS, WATCHED_NS, Calm, Frozen, Health, Order, Owners, Races, Restless, Watched
 from .untold import Untold
 
-FORM_NS = 120 * SECOND  # a slow service may start twice: it is moved when others have come
+FORM_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
 PAUSE_NS = 30 * SECOND
 PEACE_NS = 240 * SECOND
 LOOK_NS = 500 * MILLISECOND
 ANSWER_NS = 30 * SECOND
-WITH_FAULTS = 0.25  # the share of the days that also draw from the table of faults
+WITH_FAULTS = 0.25  # The share of days that also draw from the fault table.
 
 
 class Shell(Protocol):
-    """Types a command of the crm shell, or of another program, on a node: its exit code, and what it said."""
+    """Runs a command of the crm shell, or of another program, on a node. Returns its exit code and its output."""
 
     def __call__(self, cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -> tuple[int, str]: ...
 
 
 class DayOutcome(msgspec.Struct):
-    """What came of one seed. `acts`: what was done, by name."""
+    """The result of one seed. `acts` counts the scenarios that ran, by name."""
 
     seed: int
     nodes: int = 0
@@ -58,20 +59,19 @@ class DayOutcome(msgspec.Struct):
 
 
 class Playbook(msgspec.Struct, frozen=True, kw_only=True):
-    """What can happen. `harmless`: no service is touched by these. `remote`: these need a remote node. `named`: these are
-    drawn only when they are asked for by name. `faults`: these come from the table of faults, and only some days draw them.
-    `put_right`: the administrator takes back what was meant to be for a time."""
+    """The scenarios that a day can draw from."""
 
+    # By name. Each returns a description of what it did, or "" if it did nothing.
     acts: Mapping[str, Callable[[Day], str]]
-    harmless: Collection[str]
-    remote: Collection[str] = ()
-    named: Collection[str] = ()
-    faults: Collection[str] = ()
-    put_right: Callable[[Day], None]
+    harmless: Collection[str]  # These must not stop any service.
+    remote: Collection[str] = ()  # These need a remote node.
+    named: Collection[str] = ()  # These are drawn only when they are requested by name.
+    faults: Collection[str] = ()  # These come from the fault table, and only some days draw them.
+    put_right: Callable[[Day], None]  # Undoes the administrator's temporary changes.
 
 
 def _busy_machine(luck: random.Random) -> Callable[[str, fx.RunAgent], int | None]:
-    """Some monitors take long, so that commands come while they run."""
+    """Return a timing function that makes some monitors slow, so that commands arrive while they run."""
 
     def takes(node: str, effect: fx.RunAgent) -> int | None:
         return luck.randint(200, 1_500) * MILLISECOND if effect.operation == "monitor" and luck.random() < 0.1 else None
@@ -80,7 +80,7 @@ def _busy_machine(luck: random.Random) -> Callable[[str, fx.RunAgent], int | Non
 
 
 class Day:
-    """`run()` plays the seed. What acts need: `crm`, `pick`, `later`, `excuse`, `disturbs`."""
+    """The cluster and checkers of one seed, with the helpers that scenarios use. `run()` simulates the day."""
 
     def __init__(
         self,
@@ -90,7 +90,11 @@ class Day:
         pieces: tuple[str, ...] = (),
         given: bytes | None = None,
     ) -> None:
-        """`kinds` of acts; `pieces` that the configuration has in any case; `given`: a CIB in place of the drawn one."""
+        """Set up the cluster.
+
+        `kinds` restricts the scenarios. `pieces` are parts that the configuration must have. `fixed_cib` replaces the
+        random configuration.
+        """
         self.seed = seed
         self.luck = random.Random(f"{seed}/day")
         self.world = World(seed)
@@ -107,7 +111,7 @@ class Day:
             )
             for name in names
         ]
-        # a stream of its own: the other days are as they were
+        # A separate random stream, so that this choice does not change other days.
         is_wanted = "remote" in pieces or any(kind.startswith("remote-") for kind in kinds)
         has_remote = given is None and (is_wanted or not kinds and random.Random(f"{seed}/remote").random() < 0.2)
         pieces += ("bundle",) if any(kind.startswith("bundle-") for kind in kinds) else ()
@@ -116,7 +120,7 @@ class Day:
             cib = configuration.in_capitals(cib)
         self.is_sticky = (
             b'name="resource-stickiness" value="0"' not in cib
-        )  # else services may move whenever nodes come and go
+        )  # Without stickiness, services may move whenever nodes come and go.
         self.cluster = SimulatedCluster(self.world, settings, cib)
         if has_remote:
             self.cluster.add_remote(configuration.REMOTE)
@@ -143,7 +147,7 @@ class Day:
         self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
         self._shell = shell
         self._kinds = kinds
-        self._lasting: list[Fault] = []  # faults of the table that have not ended yet
+        self._lasting: list[Fault] = []  # Faults from the table that have not ended yet.
         self.outcome = DayOutcome(seed=seed, nodes=size)
 
     @property
@@ -151,7 +155,7 @@ class Day:
         return list(self.cluster.nodes)
 
     def pick(self, *, joined: bool = False) -> str | None:
-        """A node that is on; `joined`: and whose manager has joined."""
+        """Return a random node that is on, or None. With `joined`, its manager must also have joined the cluster."""
         fitting = [
             name
             for name, node in self.cluster.nodes.items()
@@ -162,7 +166,7 @@ class Day:
         return self.luck.choice(fitting) if fitting else None
 
     def crm(self, text: str, program: str = "crm") -> int:
-        """An administrator types `crm TEXT` on some node, or another program is called there."""
+        """Run `crm TEXT`, or another program, on a random node and return its exit code."""
         node = self.pick(joined=True)
         if node is None:
             return 1
@@ -180,7 +184,9 @@ class Day:
         return said if code == 0 else ""
 
     def write(self, section: str, inner: str) -> bool:
-        """A program writes into a section of the configuration, without a shell that looks at it. Whether it was done."""
+        """Write XML into a section of the configuration as a program would, without the shell's checks. Return whether
+        it succeeded.
+        """
         node = self.pick(joined=True)
         if node is None:
             return False
@@ -198,7 +204,9 @@ class Day:
         return bool(answers) and not getattr(answers[0], "rc", 1)
 
     def suffer(self, kind: type[Fault]) -> str:
-        """Draws a fault of the table. It lasts while the next acts are done. Returns its text, or "" if it cannot happen."""
+        """Draw and inject a fault from the table. It lasts while the next scenarios run. Return its description, or ""
+        if it is impossible.
+        """
         fault = kind.draw(self.cluster, self.luck)
         if fault is None:
             return ""
@@ -220,10 +228,11 @@ class Day:
             self.health.excuse(*nodes)
 
     def wait(self, low_ms: int, high_ms: int) -> None:
+        """Advance virtual time by a random duration from `low_ms` to `high_ms`."""
         self.world.run_until(self.world.now + self.luck.randint(low_ms, high_ms) * MILLISECOND)
 
     def rests(self, longest: int = PAUSE_NS) -> bool:
-        """Waits until the cluster is idle, at most for `longest`. Returns whether it is."""
+        """Wait up to `timeout_ns` for the cluster to become idle, and return whether it did."""
         end = self.world.now + longest
         while idle.busy(self.cluster):
             if self.world.now >= end:
@@ -236,7 +245,7 @@ class Day:
         return manager is not None and manager.situation.synced
 
     def is_whole(self) -> bool:
-        """Nobody is away or has just been in trouble, and everything runs."""
+        """Return whether all nodes are up and connected, none has had a recent fault, and all services are running."""
         everybody = not self._lasting and all(
             node.machine.is_on and not node.departed for node in self.cluster.nodes.values()
         )
@@ -249,14 +258,14 @@ class Day:
         )
 
     def is_well(self) -> bool:
-        """Waits for the cluster to be idle, and says whether it is whole and may manage its services."""
+        """Wait for the cluster to become idle. Return whether it is healthy and allowed to manage all its services."""
         if not self.health.is_settled:
             self.world.run_until(self.world.now + SETTLED_NS)
         dc = idle.dc_of(self.cluster) if self.rests() and self.is_whole() else None
         return dc is not None and not left_alone(dc.state.cib.configuration)
 
     def must(self, after: str, seen: str, code: str) -> None:
-        """Something that a command promised is not so."""
+        """Raise a Violation with `code`: after `context` happened, `observation` contradicts what was expected."""
         raise Violation(code, f"{after}, and {seen}")
 
     def run(self, book: Playbook) -> DayOutcome:
@@ -290,7 +299,7 @@ class Day:
         chosen = self.luck.sample(kinds, min(len(kinds), 8))
         if (
             not self._kinds and random.Random(f"{self.seed}/faults").random() < WITH_FAULTS
-        ):  # its own stream: other days keep their runs
+        ):  # A separate random stream, so that other days are unchanged.
             chosen += 2 * list(book.faults)
         for _ in range(self.luck.randint(3, 5)):
             is_calm = self.luck.random() < 0.6 and self.rests()
@@ -312,7 +321,7 @@ class Day:
         self.calm.expected = ""
 
     def _peace(self, book: Playbook) -> None:
-        """Every trouble ends, and the administrator takes back what was meant to be for a time."""
+        """End all faults, undo the temporary changes, and check that the cluster recovers completely."""
         self.world.note("peace", "all troubles end")
         for fault in tuple(self._lasting):
             self._mend(fault)

@@ -1,4 +1,8 @@
-"""What happens in a day: an administrator's commands as people combine them, and small troubles. Each gives what it did, "" if nothing."""
+"""The basic scenarios of the daily campaign: an administrator's commands in typical combinations, and small faults.
+
+A scenario takes the `Day` and returns a description of what it did, or "" if it could not run. The name of its
+function, with hyphens, is its name in `--acts`.
+"""
 
 from __future__ import annotations
 
@@ -16,28 +20,32 @@ from .run import Day
 
 Act = Callable[[Day], str]
 ACTS: dict[str, Act] = {}
-HARMLESS: set[str] = set()  # no service is touched by these
+HARMLESS: set[str] = set()  # The scenarios that must not stop any service.
 
 
 def act(run: Act) -> Act:
+    """Register a scenario under the name of its function. This is used as a decorator."""
     ACTS[run.__name__.replace("_", "-")] = run
     return run
 
 
 def harmless(run: Act) -> Act:
+    """Register a scenario that must not stop any service."""
     HARMLESS.add(run.__name__.replace("_", "-"))
     return act(run)
 
 
 def configuration_of(day: Day) -> Any:
-    """The configuration section as some node has it, or None while nobody has joined."""
+    """Return the configuration section from a random joined node, or None if no node has joined."""
     node = day.pick(joined=True)
     manager = day.cluster.nodes[node].manager if node is not None else None
     return None if manager is None else manager.state.cib.configuration
 
 
 def _resources(day: Day, *tags: str) -> list[str]:
-    """Ids of the top resources (with tag "member": those within groups), fence devices left out."""
+    """Return the ids of the top-level resources with these tags, except fence devices. The tag "member" adds the
+    members of groups.
+    """
     configuration = configuration_of(day)
     if configuration is None:
         return []
@@ -59,19 +67,19 @@ def _one(day: Day, *tags: str) -> str | None:
     return day.luck.choice(found) if found else None
 
 
-WRITES_NS = 60 * SECOND  # longer than it takes to stop anything
-LEAVES_S = 90  # a start that takes most of a minute is awaited by who leaves
+WRITES_NS = 60 * SECOND  # Longer than it takes to stop anything.
+LEAVES_S = 90  # A leaving node waits for a start that takes most of a minute.
 
 
 def _ask_to_stop(day: Day, name: str) -> None:
-    """Asks a node to leave. If no member hears that, those who come later have never seen it, and may fence it."""
+    """Ask a node to leave. If no other member sees that, nodes that join later have never seen it and may fence it."""
     if not any(day.has_joined(other) for other in day.cluster.nodes if other != name):
         day.health.excuse(name)
     day.cluster.nodes[name].ask_to_stop()
 
 
 def _upgrade(day: Day, name: str) -> None:
-    """The cluster software of a node is stopped, replaced and started again while services run."""
+    """Stop a node's cluster software and start it again, as for an upgrade, while its services keep running."""
     node = day.cluster.nodes[name]
     _ask_to_stop(day, name)
     day.wait(1_000, 6_000)
@@ -83,7 +91,7 @@ def _upgrade(day: Day, name: str) -> None:
 
 
 def _ends_maintenance(day: Day, names: Sequence[str], command: str) -> None:
-    """Ends a maintenance. The cluster may then fence the nodes that are not back."""
+    """End maintenance with `command`. The cluster may then fence those of `names` that have not rejoined."""
     if away := [name for name in names if not day.has_joined(name)]:
         day.health.excuse(*away)
     day.crm(command)
@@ -116,7 +124,7 @@ def upgrade_in_maintenance_mode(day: Day) -> str:
 
 @act
 def maintenance_ends_too_early(day: Day) -> str:
-    """Somebody ends the maintenance while the node's software is still stopped."""
+    """End a node's maintenance while its cluster software is still stopped."""
     name = day.pick(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
@@ -140,13 +148,14 @@ def unmanaged_upgrade(day: Day) -> str:
     day.rests(10 * SECOND)
     _upgrade(day, name)
     day.wait(0, 5_000)
-    _ends_maintenance(day, day.names, f"resource manage {resource}")  # others may have left meanwhile
+    # Other nodes may have left in the meantime.
+    _ends_maintenance(day, day.names, f"resource manage {resource}")
     return f"the software of {name} is renewed while {resource} is unmanaged"
 
 
 @act
 def leave(day: Day) -> str:
-    """A node is stopped cleanly, with all that runs there, and comes back."""
+    """Shut a node down cleanly, with all its services, and start it again."""
     name = day.pick(joined=True)
     if name is None:
         return ""
@@ -158,7 +167,7 @@ def leave(day: Day) -> str:
 
 @act
 def stop_and_start(day: Day) -> str:
-    """A group, a member of it, a clone: stopped, and started a moment later."""
+    """Stop a resource of any kind, and start it a moment later."""
     resource = _one(day, "primitive", "group", "clone", "member")
     if resource is None:
         return ""
@@ -170,7 +179,7 @@ def stop_and_start(day: Day) -> str:
 
 @act
 def stop_while_looked_at(day: Day) -> str:
-    """A service is stopped again while its first monitor runs."""
+    """Stop a service again while its first monitor is running."""
     resource = _one(day, "primitive")
     if (
         resource is None
@@ -197,7 +206,7 @@ def stop_while_looked_at(day: Day) -> str:
 
 @act
 def stop_whole(day: Day) -> str:
-    """Whatever is stopped by its name stands still, with all that belongs to it."""
+    """Stop a top-level resource, and check that all its members stop."""
     resource = _one(day, "primitive", "group", "clone")
     configuration = configuration_of(day)
     if resource is None or configuration is None or not day.is_well():
@@ -214,7 +223,7 @@ def stop_whole(day: Day) -> str:
 
 @act
 def write_the_same(day: Day) -> str:
-    """An agent writes the same permanent attribute again and again, as that of RabbitMQ at each monitor, while its clone is stopped."""
+    """Stop a clone while an agent keeps writing the same permanent attribute, as RabbitMQ's does at each monitor."""
     clones = _resources(day, "clone")
     name = day.pick(joined=True)
     if not clones or name is None or not day.is_well():
@@ -257,7 +266,7 @@ def _must_stand_still(day: Day, resource: str, members: set[str]) -> None:
 
 @act
 def stop_group(day: Day) -> str:
-    """The whole group, after one member was stopped and started by itself."""
+    """Stop a whole group after one of its members was stopped and started on its own."""
     groups = _resources(day, "group")
     if not groups:
         return ""
@@ -297,7 +306,7 @@ def move(day: Day) -> str:
 def refresh(day: Day) -> str:
     resource = _one(day)
     if "ms" in _resources(day):
-        day.calm.expected = ""  # what stands behind a promotion is restarted, as by Pacemaker
+        day.calm.expected = ""  # What is ordered after a promotion is restarted, as in Pacemaker.
     words = "refresh" if resource is None or day.luck.random() < 0.5 else f"refresh {resource}"
     day.crm(f"resource {words}")
     return words
@@ -311,7 +320,7 @@ def cleanup(day: Day) -> str:
 
 @act
 def set_parameter(day: Day) -> str:
-    """Some agents can reload, by the old way or the new one; others are restarted."""
+    """Change a parameter. Some agents can reload, in the old or the new way, and the others are restarted."""
     configuration = configuration_of(day)
     fitting = (
         []
@@ -332,7 +341,7 @@ def set_parameter(day: Day) -> str:
 
 @act
 def clone_the_running(day: Day) -> str:
-    """What runs already is cloned, as anonymous instances or as unique ones."""
+    """Clone a resource that is already running, with anonymous or unique instances."""
     resource = _one(day, "primitive")
     if resource is None:
         return ""
@@ -344,7 +353,7 @@ def clone_the_running(day: Day) -> str:
 
 @act
 def address_then_clone(day: Day) -> str:
-    """Two lines pasted from a manual: the second comes before the first has done anything."""
+    """Paste two lines from a manual: create an address, and clone it before it has started."""
     if "shared" in str(_resources(day)):
         return ""
     day.crm("-F configure primitive shared ocf:simulated:Address params ip=10.0.0.200 op monitor interval=10s")
@@ -354,7 +363,7 @@ def address_then_clone(day: Day) -> str:
 
 @act
 def delete(day: Day) -> str:
-    """Stopped before, or in the midst of its life."""
+    """Delete a resource, either after stopping it or while it runs."""
     resource = _one(day, "primitive")
     if resource is None or len(_resources(day)) < 2:
         return ""
@@ -376,7 +385,7 @@ def rename(day: Day) -> str:
 
 @harmless
 def add_broken(day: Day) -> str:
-    """A resource that fails at once, wherever it is started."""
+    """Add a resource whose start fails at once on every node."""
     if "bad" in _resources(day):
         return ""
     day.crm("-F configure primitive bad ocf:simulated:Broken")
@@ -385,7 +394,7 @@ def add_broken(day: Day) -> str:
 
 @act
 def endless(day: Day) -> str:
-    """A service that dies as soon as it runs, and may do so as often as it likes."""
+    """Add a service that crashes as soon as it runs, with no limit on its failures."""
     if "flaky" in _resources(day):
         return ""
     day.crm("-F configure primitive flaky ocf:simulated:Flaky op monitor interval=1s")
@@ -395,7 +404,7 @@ def endless(day: Day) -> str:
 
 @act
 def stubborn(day: Day) -> str:
-    """A resource that cannot start, and is tried on one node for ever."""
+    """Add a resource that cannot start and is retried on one node forever."""
     if "bad" in _resources(day):
         return ""
     day.crm("-F configure property start-failure-is-fatal=false")
@@ -406,7 +415,7 @@ def stubborn(day: Day) -> str:
 
 @harmless
 def add_remote(day: Day) -> str:
-    """A connection to a machine that does not exist: it cannot be made, and nothing else changes."""
+    """Configure a connection to a remote node that does not exist. It must fail without affecting anything else."""
     day.crm("-F configure primitive far ocf:pacemaker:remote params server=10.0.0.99 op start timeout=10s interval=0")
     day.wait(15_000, 45_000)
     day.crm("resource stop far")
@@ -457,7 +466,7 @@ def power(day: Day) -> str:
 
 
 def cut_off(day: Day, name: str) -> None:
-    """Cuts a node off from all others. Any node may be fenced for that."""
+    """Cut a node off from all others. Any node may be fenced for that."""
     day.health.excuse(*day.cluster.places)
     (RemoteCut(node=name) if name in day.cluster.remotes else Partition.around(day.cluster, [name])).inject(day.cluster)
 
@@ -471,7 +480,7 @@ def heal(day: Day) -> None:
 
 @act
 def cut(day: Day) -> str:
-    """One node is cut off for a moment."""
+    """Cut one node off for a moment."""
     name = day.pick()
     if name is None:
         return ""
@@ -491,7 +500,7 @@ def service_dies(day: Day) -> str:
 
 
 def returns(day: Day, resource: str, seconds: int, what: str) -> None:
-    """Checks that a resource runs again within some seconds. Nothing else is done meanwhile."""
+    """Check that a resource is running again within `seconds`. Nothing else is done meanwhile."""
     end = day.world.now + seconds * SECOND
     while not any(
         life.is_whole for node in day.cluster.places.values() if (life := node.machine.services.get(resource))
@@ -502,17 +511,17 @@ def returns(day: Day, resource: str, seconds: int, what: str) -> None:
 
 
 def _is_served(day: Day, resource: str) -> bool:
-    """Whether one node runs a resource that is still configured under this name."""
+    """Return whether exactly one node runs a resource that is still configured under this name."""
     return len(day.cluster.owners(resource)) == 1 and resource in _resources(day) + _resources(day, "member")
 
 
-BACK_S = 22  # the longest interval of a monitor, and time for a stop and a start
-EXPIRY_S = 20  # as `strict` has it; the failure is noticed up to 5 s later
+BACK_S = 22  # The longest monitor interval, plus time for a stop and a start.
+EXPIRY_S = 20  # The failure-timeout of the piece `strict`. The failure is noticed up to 5 s later.
 
 
 @act
 def recovery(day: Day) -> str:
-    """A service dies while all is well, or while something slow that has nothing to do with it starts."""
+    """Crash a service in a healthy cluster, possibly while an unrelated slow resource is starting."""
     alone = [each for each in ("one", "vip", "httpd", "vm") if _is_served(day, each)]
     if not alone or not day.is_well():
         return ""
@@ -533,7 +542,7 @@ def recovery(day: Day) -> str:
 
 @act
 def fails_everywhere(day: Day) -> str:
-    """A service that leaves each node after one failure has none left, until the failures are old enough."""
+    """Crash a service with migration-threshold=1 on every node. It must come back when its first failure expires."""
     if not _is_served(day, "mail") or not day.is_well():
         return ""
     began = day.world.now
@@ -562,7 +571,7 @@ def blocked_until_cleanup(day: Day) -> str:
 
 @act
 def turmoil_while_promoting(day: Day) -> str:
-    """The promoted one is lost. While the next one is being promoted, or a moment later, somebody joins, or the DC dies."""
+    """Lose the node of the promoted instance. During or just after the next promotion, a node joins or the DC dies."""
     nodes = day.cluster.nodes
     promoted = [
         (name, each) for name, node in nodes.items() for each, life in node.machine.services.items() if life.is_promoted
@@ -597,7 +606,7 @@ def turmoil_while_promoting(day: Day) -> str:
 
 
 def put_right(day: Day) -> None:
-    """Everything heals; what is off is switched on; what was meant for a time is taken back; failures are cleaned up."""
+    """Restore the cluster: end all faults, power on all nodes, undo temporary changes and clean up failures."""
     cluster = day.cluster
     heal(day)
     cluster.agents.failing.clear()

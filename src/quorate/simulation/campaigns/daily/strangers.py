@@ -1,5 +1,8 @@
-"""What others than the administrator write into a cluster: booth its tickets, agents their attributes, programs and old files constraints
-that the shell would have spelt otherwise."""
+"""Daily-campaign scenarios in which programs other than the crm shell write to the cluster.
+
+Booth writes tickets, agents write attributes, and other programs or old files write constraints that the shell would
+have spelled differently. Each scenario returns a description of what it did, or "" if it could not run.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +16,13 @@ from .scenarios import ACTS, BACK_S, WRITES_NS, Act, _must_stand_still, _resourc
 TICKET = "site-a"
 BAN = "written-by-others"
 TROUBLES = ("restart-manager", "restart-engine", "power", "cut", "standby", "refresh")
-FIRST_MS = 24_000  # longer than the longest interval of a monitor, and the monitor
+FIRST_MS = 24_000  # Longer than the longest monitor interval plus the monitor itself.
 QUIET_MS, PLANS_MAX = 10_000, 3
-BOOTH_TRIES = 20  # it orders again until it is told yes
+BOOTH_TRIES = 20  # Booth repeats its command until it succeeds.
 
 
 def booth(day: Day) -> str:
-    """Booth grants this site its ticket and takes it away, whatever else happens. All that it wants stands in one call of crm_ticket."""
+    """Grant and revoke this site's ticket as booth does, with one call of crm_ticket each, while other faults happen."""
     if "branch" not in _resources(day) and not _opens_branch(day):
         return ""
     told = []
@@ -36,7 +39,9 @@ def booth(day: Day) -> str:
 
 
 def upgrade_with_ticket(day: Day) -> str:
-    """The cluster software is stopped on all nodes at once, in maintenance mode, while a service runs that needs a ticket."""
+    """Stop the cluster software on all nodes at once, in maintenance mode, while a service that needs a ticket is
+    running.
+    """
     if day.cluster.remotes or "branch" not in _resources(day) and not _opens_branch(day):
         return ""
     if not _order(day, True) or not day.is_well() or not day.cluster.owners("branch"):
@@ -62,20 +67,20 @@ def upgrade_with_ticket(day: Day) -> str:
 
 
 def _opens_branch(day: Day) -> bool:
-    """A service that may only run where the ticket is."""
+    """Add the service `branch`, which may run only where the ticket is granted. Return whether that succeeded."""
     if day.crm("-F configure primitive branch ocf:simulated:Service op monitor interval=10s"):
         return False
     policy = day.luck.choice(("stop", "stop", "fence"))
     if policy == "fence":
-        day.health.excuse()  # whoever has started it by now has it without the ticket
+        day.health.excuse()  # A node that has already started it is running it without the ticket.
     return day.crm(f"-F configure rsc_ticket branch-needs-it {TICKET}: branch loss-policy={policy}") == 0
 
 
 def _order(day: Day, is_grant: bool) -> bool:
-    """Grants or revokes the ticket as booth does (`ticket_write`): the owner, the expiry and the term go with the grant."""
+    """Grant or revoke the ticket as booth's `ticket_write` does, with the owner, expiry and term in the same call."""
     word, expires = ("-g", 1_700_000_600 + day.world.now // SECOND) if is_grant else ("-r", 0)
     for owner in day.cluster.owners("branch"):
-        day.health.excuse(owner)  # by loss-policy=fence it is fenced for the loss
+        day.health.excuse(owner)  # With loss-policy=fence, it is fenced when the ticket is lost.
     for _ in range(BOOTH_TRIES):
         if (
             day.crm(
@@ -90,14 +95,18 @@ def _order(day: Day, is_grant: bool) -> bool:
 
 
 def _check_ticket(day: Day, is_grant: bool) -> None:
-    """What booth was told to be done is done: else two sites have the service, or none. A grant may end with the node that has taken it,
-    if that loses the race of two nodes just then: nothing runs without it, and booth grants it again."""
+    """Check that the cluster has applied what it confirmed to booth. Otherwise two sites, or none, would run the
+    service.
+
+    A grant may be lost with the node that accepted it, if that node loses a two-node fence race just then. That is
+    safe: nothing runs without the ticket, and booth grants it again.
+    """
     runs = {name: (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()}
     dc = idle.dc_of(day.cluster) if day.rests() else None
     unbroken = [runs[name] == (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()]
     stays = all(unbroken) if is_grant else any(unbroken)
     if dc is None or not stays or left_alone(dc.state.cib.configuration):
-        return  # where all begin anew, no ticket is granted
+        return  # When all nodes restart, no ticket is granted.
     if is_granted(dc.state.cib.configuration, TICKET) is not is_grant:
         word = "granted" if is_grant else "revoked"
         day.must(f"booth was told that {TICKET} is {word}", "the cluster has it otherwise", "ticket-ignored")
@@ -106,11 +115,14 @@ def _check_ticket(day: Day, is_grant: bool) -> None:
 
 
 def writing_agent(day: Day) -> str:
-    """An agent sets an attribute at each monitor, as that of RabbitMQ. Its clone can be stopped all the same."""
+    """Add a clone whose agent sets an attribute at each monitor, as RabbitMQ's does. It must still be possible to stop
+    the clone.
+    """
     if "writers" in _resources(day):
         return ""
     kind = day.luck.choice(("Writer", "Writer", "Counter"))
-    seconds = 1 if kind == "Writer" else 5  # each new value may change what should run, so it makes a plan
+    # Each new value may change the placement, so it triggers a scheduler run.
+    seconds = 1 if kind == "Writer" else 5
     if day.crm(f"-F configure primitive writer ocf:simulated:{kind} op monitor interval={seconds}s timeout=20s"):
         return ""
     day.crm("-F configure clone writers writer meta notify=true interleave=true")
@@ -124,7 +136,11 @@ def writing_agent(day: Day) -> str:
 
 
 def _must_plan_nothing(day: Day) -> None:
-    """All is at rest, each monitor has told its first result, and what is written changes nothing. A failure may expire meanwhile."""
+    """Check that rewriting an unchanged attribute does not trigger the scheduler.
+
+    It first waits until each monitor has reported its first result. A few runs are allowed, because a failure may
+    expire meanwhile.
+    """
     day.wait(FIRST_MS, FIRST_MS)
     before = sum(node.plans for node in day.cluster.nodes.values())
     day.wait(QUIET_MS, QUIET_MS)
@@ -136,7 +152,7 @@ def _must_plan_nothing(day: Day) -> None:
 
 
 def _alone(day: Day) -> list[str]:
-    """Top resources that one node has, and that another one could take."""
+    """Return the top-level resources that run on exactly one node and could move to another."""
     return [
         each
         for each in ("one", "vm", "mail", "store", "shop")
@@ -145,7 +161,7 @@ def _alone(day: Day) -> list[str]:
 
 
 def ban_in_capitals(day: Day) -> str:
-    """NODE1 is node1: what is banned from it does not stay there."""
+    """Ban a resource from its node with the name in upper case. Node names ignore case, so the resource must leave."""
     resource = day.luck.choice(_alone(day) or [""]) if day.is_well() else ""
     if not resource or not day.cluster.owners(resource):
         return ""
@@ -165,7 +181,7 @@ def ban_in_capitals(day: Day) -> str:
 
 
 def unreadable_ban(day: Day) -> str:
-    """A date as people write it, which no rule can read: nothing is banned by it."""
+    """Add a ban with a date in an everyday format that rules cannot parse. It must ban nothing."""
     resource = day.luck.choice(_resources(day, "primitive", "group", "clone") or [""])
     date = day.luck.choice(("24.12.2026", "12/24/2026", "tomorrow"))
     when = f'<date_expression id="{BAN}-date" operation="gt" start="{date}"/>'
@@ -187,4 +203,5 @@ STRANGERS: dict[str, Act] = {
     run.__name__.replace("_", "-"): run for run in (booth, writing_agent, ban_in_capitals, unreadable_ban)
 }
 HARMLESS = {"unreadable-ban"}
+# Scenarios that are drawn only when they are requested by name.
 NAMED: dict[str, Act] = {"upgrade-with-ticket": upgrade_with_ticket}

@@ -1,4 +1,7 @@
-"""What must hold while the nodes are updated, from the truth of the machines. It is also what their tasks come to."""
+"""The invariants of a rolling update (`quorate update`), checked against the ground truth of the simulated machines.
+
+The same class also supplies the durations and results of the simulated updaters' tasks.
+"""
 
 from __future__ import annotations
 
@@ -21,28 +24,24 @@ from quorate.simulation.world import Violation
 
 from .run import Day
 
-DIES_NS = 2 * SECOND  # after its start, a service on a node with the bad package
+DIES_NS = 2 * SECOND  # How long after its start a service crashes on a node with the bad package.
 
 
 class Patching(Doings, Observer):
-    """The tasks of the simulated updaters, and the checker of an update.
-
-    `fails`: tasks that fail on every node. `breaks`: the service that dies on a node with the new packages. `slow_ns`: how long an
-    installation takes, if not as usual. `patched`: nodes that have begun to install, in order. `out`: of those, who is not back yet, with
-    the boot of its order.
-    """
+    """Simulates the tasks of the nodes' updaters, and checks the invariants of an update."""
 
     def __init__(self, day: Day, *, reboots: bool) -> None:
         self._day, self._cluster = day, day.cluster
         self._reboots = reboots
-        self.fails: set[Task] = set()
-        self.breaks = ""
-        self.slow_ns = 0
-        self.patched: list[str] = []
+        self.fails: set[Task] = set()  # Tasks that fail on every node.
+        self.breaks = ""  # The service that crashes on a node with the new packages.
+        self.slow_ns = 0  # If set, how long an installation takes.
+        self.patched: list[str] = []  # The nodes that have started to install, in order.
         self.installed: set[str] = set()
-        self.unchecked: set[str] = set()  # they have begun to install, and nobody has checked them since
+        self.unchecked: set[str] = set()  # Nodes that have started to install and have not been checked since.
+        # Nodes that have left and not yet rejoined, with their boot number when they left.
         self.out: dict[str, int] = {}
-        self.is_doubted = False  # no further node may be touched
+        self.is_doubted = False  # Something has failed, so no further node may be updated.
         self._done: Counter[tuple[str, str, Task]] = Counter()
 
     def takes_ns(self, node: str, task: Task) -> int:
@@ -69,6 +68,7 @@ class Patching(Doings, Observer):
         return TaskResult()
 
     def _against(self, node: str, job: UpdateJob) -> str:
+        """Return why the node must not leave the cluster now, or "" if it may."""
         answers: list[protocol.Answer] = []
         if (asked := node if node in self._cluster.nodes else self._day.pick(joined=True)) is not None:
             self._cluster.ask(asked, protocol.StatusQuery(serial=self._cluster.new_request("clear")[0]), answers.append)
@@ -77,7 +77,7 @@ class Patching(Doings, Observer):
         cib = Cib.parse(status.cib)
         if (
             len(self._cluster.nodes) == 2
-        ):  # a day has no quorate.toml that would say `two_node`: only the services are asked for
+        ):  # A day has no quorate.toml with `two_node`, so check only the services and not quorum.
             status = protocol.StatusReply(serial=0)
         return in_words(against_leaving(cib, status, None, node, self._cluster.places[node].wall, ()))
 
@@ -144,7 +144,7 @@ class Patching(Doings, Observer):
 
 
 def _has_order(disk: SimulatedDisk, key: str) -> bool:
-    """Whether a disk has this order, or a later one of its run."""
+    """Return whether a disk has this update order, or a later one of the same run."""
     updates = updates_in(replayed(disk.cib, disk.journal).cib) if disk.cib else None
     id, _, order = key.partition("/")
     runs = (updates.run, *updates.earlier) if updates is not None else ()

@@ -1,6 +1,8 @@
-"""`quorate update` in a day: with a bad package, with a leader that dies in some step, and among the other troubles.
+"""Daily-campaign scenarios for `quorate update` (a rolling update): with a bad package, with a leader that dies, and
+with other faults.
 
-These acts are long, so they are drawn only when they are asked for: `quorate simulate --daily --acts update,bad-update`.
+They are long, so they are drawn only when they are requested: `quorate simulate --daily --acts update,bad-update`. Each
+returns a description of what it did, or "" if it could not run.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from .strangers import _alone
 from .update_checks import Patching
 
 LOOK_NS = 100 * MILLISECOND
-TIMEOUT_S, WATCH_S = 150, 25  # a start may take most of a minute; a monitor comes within 20 s
+TIMEOUT_S, WATCH_S = 150, 25  # A start may take most of a minute, and a monitor runs within 20 s.
 SLOW_DISK_NS = (500 * MILLISECOND, 900 * MILLISECOND)
 RUN_NS = 1800 * SECOND
 STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *OF_ONE, UpdateStep.FINISHING)
@@ -34,7 +36,7 @@ TROUBLES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
 class Update:
-    """One run on a day's cluster, as its administrator sees it."""
+    """One update run on a day's cluster, as its administrator sees it."""
 
     def __init__(self, day: Day, patching: Patching) -> None:
         self.day, self.patching = day, patching
@@ -49,7 +51,9 @@ class Update:
         return next((run for run in runs if run is not None and run.id == self.id), None)
 
     def until(self, is_so: Callable[[UpdateRun], bool]) -> UpdateRun:
-        """Or until the run is over, or waits for a person. It always comes to one of these."""
+        """Wait until `condition` holds, the run is over, or it waits for an operator. It is a violation if none of
+        these happens.
+        """
         day, end = self.day, self.day.world.now + RUN_NS
         while (run := self.run()) is None or not (
             is_so(run) or run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED)
@@ -69,7 +73,10 @@ class Update:
     def wish(
         self, verb: Literal["plan", "begin", "resume", "abandon"], turns: tuple[Turn, ...] = (), *, twice: bool = False
     ) -> int:
-        """How many administrators were told yes. `twice`: another one types the same on another node, in the same moment."""
+        """Send an update request, and return how many were accepted.
+
+        With `twice`, a second administrator sends the same request on another node at the same moment.
+        """
         day, answers = self.day, list[protocol.Answer]()
         nodes = [name for name in day.names if day.has_joined(name)][: 1 + twice]
         for node in nodes:
@@ -86,7 +93,7 @@ class Update:
         return sum(not getattr(answer, "rc", 1) for answer in answers)
 
     def begin(self, trials: tuple[str, ...] = ()) -> bool:
-        """Begins an update, with `trials` on the first node."""
+        """Plan and start an update, with `trials` on the first node. Return whether it started."""
         names = self.day.luck.sample(list(self.updaters), len(self.updaters))
         turns = tuple(Turn(node=name, trials=trials if name == names[0] else ()) for name in names)
         accepted = self.wish("plan", turns, twice=True)
@@ -99,7 +106,7 @@ class Update:
         )
 
     def mend(self) -> None:
-        """All that was wrong is mended, as far as an administrator can."""
+        """Repair everything that is wrong, as far as an administrator can."""
         day, patching = self.day, self.patching
         patching.fails, patching.breaks, patching.slow_ns = set(), "", 0
         scenarios.heal(day)
@@ -122,7 +129,7 @@ class Update:
         patching.is_doubted = False
 
     def see_through(self) -> UpdateRun:
-        """Sees an update to its end. After each stop all is mended, and the run is resumed or abandoned."""
+        """Drive an update to its end. After each stop, repair everything and then resume the run or give up."""
         run = self.end()
         for _ in range(3):
             if run.step not in AT_REST:
@@ -137,7 +144,9 @@ class Update:
 
 @contextmanager
 def _updating(day: Day) -> Iterator[Update]:
-    """Afterwards the run is over, and has left the user's standby as it was."""
+    """Provide an update for the block. Afterwards, end the run and check that it has left a node that the user put in
+    standby as it was.
+    """
     patching = Patching(day, reboots=day.luck.random() < 0.6)
     update = Update(day, patching)
     day.crm("resource cleanup")
@@ -152,7 +161,7 @@ def _updating(day: Day) -> Iterator[Update]:
         if updates is not None and updates.run is None:
             break
         update.mend()
-        patching.unchecked.clear()  # the administrator takes the node as it is
+        patching.unchecked.clear()  # The administrator accepts the node as it is.
         update.wish("abandon")
         day.wait(5_000, 5_000)
     else:
@@ -177,7 +186,9 @@ def _must_be_complete(update: Update, run: UpdateRun) -> None:
 
 
 def update(day: Day) -> str:
-    """Nothing fails, but the disks may be slow. The run may still stop before a node whose services have no other place."""
+    """Update without faults, possibly with slow disks. The run may still stop before a node whose services cannot run
+    elsewhere.
+    """
     if not day.is_well():
         return ""
     with _updating(day) as each:
@@ -198,7 +209,9 @@ def update(day: Day) -> str:
 
 
 def bad_update(day: Day) -> str:
-    """A package fails, hangs, or breaks a service; or a check fails. That reaches one node."""
+    """Update with a package that fails, hangs or breaks a service, or with a check that fails. Only one node may be
+    affected.
+    """
     if not day.is_well():
         return ""
     with _updating(day) as each:
@@ -286,7 +299,7 @@ def update_among_troubles(day: Day) -> str:
 
 
 def _replace_configuration(day: Day) -> None:
-    """Replaces the configuration by itself, as the restore of a backup does."""
+    """Replace the configuration with a copy of itself, as restoring a backup does."""
     node = day.pick(joined=True)
     answers: list[protocol.Answer] = []
     if node is not None:
@@ -303,7 +316,7 @@ def _replace_configuration(day: Day) -> None:
 
 
 def reboots_at_once(day: Day) -> str:
-    """The systems of all nodes want to reboot in the same second, as after an automatic update."""
+    """Make all nodes request a reboot in the same second, as after an automatic update."""
     if not day.is_well():
         return ""
     with _updating(day) as each:

@@ -1,8 +1,10 @@
-"""Settings that change under running engines, in virtual time: nodes, links and times, told to each node when it pleases.
+"""Simulate changes of the cluster settings (nodes, links, token timeout) under running engines, in virtual time.
 
-One seed is one run: a few settings one after the other, each told to every node after a delay of its own (up to seconds, so
-that orders mix), on wires that lose packets, while all managers talk. Watched, beside what group_checkers sees: whoever is in
-the former and in the next settings is in every view, and no submission of theirs is lost.
+One seed is one run with a few changes in sequence. Each node receives a change after its own delay of up to several
+seconds, so the order varies. The links lose packets, and all managers keep submitting messages.
+
+In addition to the checks of `group_checkers`, a node that is in both the old and the new settings must be in every
+view, and must not lose a submission.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ TALK_NS = 97 * MILLISECOND
 
 
 def agreed(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, epoch: int = 1) -> Agreed:
-    """Makes the settings of a cluster. `links` has the network for each link's number."""
+    """Build the cluster-wide settings. `links` maps each link number to its network."""
     return Agreed(
         cluster=CLUSTER,
         nodes=tuple(ConfiguredNode(name=f"node{node}", id=node) for node in sorted(nodes)),
@@ -52,7 +54,7 @@ def agreed(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, epoch: 
 
 
 class ChangingCluster:
-    """Engines that are told new settings with `change`."""
+    """A cluster of engines that receive new settings through `change`."""
 
     def __init__(self, seed: int | str, first: Agreed, loss: float = 0.0) -> None:
         self.world = World(seed)
@@ -64,14 +66,15 @@ class ChangingCluster:
         self.nodes: dict[int, EngineNode] = {}
         self.managers: dict[int, StubManager] = {}
         self.events: dict[int, list[group.EngineEvent]] = {}
-        self._machines: dict[int, tuple[EngineNode, StubManager]] = {}  # also those that are off
+        self._machines: dict[int, tuple[EngineNode, StubManager]] = {}  # includes the machines that are off
         for number in range(1, NODES + 1):
-            self.network.attach(number, lambda link, source, datagram: None)  # nobody is there yet
+            # no node listens at this address yet
+            self.network.attach(number, lambda link, source, datagram: None)
         for node in first.nodes:
             self.start(node.id)
 
     def start(self, number: int) -> None:
-        """A node that was added begins with the newest settings."""
+        """Start a node with the newest settings."""
         chosen = configuration_of(self.agreed, NodeId(number))
         if number not in self._machines:
             self._machines[number] = self._make(number, chosen)
@@ -100,7 +103,7 @@ class ChangingCluster:
         self.nodes.pop(number).stop()
 
     def change(self, following: Agreed, delays_ns: dict[int, int]) -> None:
-        """Each node that runs is told after its delay (0 if none is given)."""
+        """Send the new settings to each running node after its delay in `delays_ns` (0 by default)."""
         self.agreed = following
         asked = group.Reconfigure(agreed=following)
         for number, node in self.nodes.items():
@@ -110,7 +113,7 @@ class ChangingCluster:
                 self.world.after(delays_ns.get(number, 0) + 1, partial(node.request, asked))
 
     def talk(self) -> None:
-        """Every manager says something now and then, for ever."""
+        """Make every manager submit a message periodically, for the rest of the run."""
         for manager in list(self.managers.values()):
             manager.submit(100)
         self.world.after(TALK_NS, self.talk)
@@ -134,7 +137,7 @@ class ChangingCluster:
             self.run(0.01)
 
     def settled(self) -> bool:
-        """All engines work by the newest settings alone."""
+        """Return whether all engines use the newest settings and no longer the old ones."""
         engines = [node.engine for node in self.nodes.values()]
         return all(
             engine is not None and engine.is_settled and engine.configuration.epoch == self.agreed.epoch
@@ -143,7 +146,7 @@ class ChangingCluster:
 
 
 class ChangesRun(msgspec.Struct):
-    """What one seed did."""
+    """The result of one seed."""
 
     seed: int
     violation: str | None = None
@@ -154,6 +157,7 @@ class ChangesRun(msgspec.Struct):
 
 
 def run_changes(seed: int, changes: int = 4) -> ChangesRun:
+    """Run one seed with this number of settings changes."""
     chance = random.Random(f"changes {seed}")
     nodes = tuple(range(1, chance.randint(2, 4) + 1))
     networks = list(NETWORKS)
@@ -176,6 +180,7 @@ def run_changes(seed: int, changes: int = 4) -> ChangesRun:
 
 
 def _one_change(cluster: ChangingCluster, run: ChangesRun, chance: random.Random) -> None:
+    """Apply one random change of the settings, wait until it is complete, and check the nodes that stay."""
     former = cluster.agreed
     kinds = tuple(chance.sample(KINDS, chance.choice((1, 1, 2, 3))))
     following = former
@@ -210,6 +215,7 @@ def _one_change(cluster: ChangingCluster, run: ChangesRun, chance: random.Random
 
 
 def _drawn(kind: str, former: Agreed, chance: random.Random) -> Agreed:
+    """Return settings with one random change of this kind, or unchanged settings if that kind is not possible."""
     nodes = tuple(node.id for node in former.nodes)
     links = {link.number: _network(link) for link in former.links}
     free = [network for network in NETWORKS if network not in links.values()]
@@ -238,6 +244,7 @@ def _network(link: Link) -> str:
 
 
 def _check_stayed(number: int, events: list[group.EngineEvent], stay: tuple[int, ...]) -> None:
+    """Check that every view in `events` has all the nodes that stay, and that no submission was lost."""
     for event in events:
         if isinstance(event, group.ViewChanged) and not set(stay) <= set(event.view.members):
             raise Violation(

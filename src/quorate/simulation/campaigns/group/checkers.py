@@ -1,11 +1,19 @@
-"""What must hold of a group layer, watched from outside: from what the managers sent and got, and from the true state
-of the wires.
+"""Check the invariants of the group layer from outside, from the managers' traffic and the true state of the network.
 
-Checked at each event: ids grow and one id has one content; every view holds the node itself; one order for all members
-of a view; members that go together delivered the same; senders are members; at most once, first-in first-out; nothing
-invented; each submission has one fate; nodes of a view reach each other; a paused node accuses nobody; while no wire
-falters and no node pauses, no majority leaves out a node that runs, whatever becomes of the others' engines. Checked
-at rest: every submission has its fate, and all who run are together.
+A view is an agreed membership. Times are measured in token timeouts ("tokens").
+
+Checked at each event:
+- View ids grow, and one id always has the same content.
+- Every view contains the node itself.
+- All members of a view see one order of messages.
+- Members that move to the next view together have delivered the same messages.
+- Senders are members. Messages are delivered at most once, in FIFO order, and only if they were submitted.
+- Each submission has exactly one outcome: it is delivered or reported lost.
+- The nodes of a view can reach each other.
+- A node that was paused does not drop healthy peers when it resumes.
+- Without network faults and pauses, no majority excludes a running node, whatever happens to the other engines.
+
+Checked when the cluster is idle: every submission has its outcome, and all running nodes are in one view.
 """
 
 from __future__ import annotations
@@ -19,17 +27,18 @@ from quorate.simulation.world import Violation, World
 
 ViewKey = tuple[int, int]
 
-QUIET_TOKENS = 200  # after a wire's fault links may take so long to prove themselves
-STEADY_TOKENS = 2  # a node that has run so long is known to all
-STANDSTILL_TOKENS = 8  # a node whose messages wait so long, while nothing at all is delivered there, stands still
-REJOINING_NS = 32 * SECOND  # a node that comes back from a pause may wait so long to be taken back (docs/engine.md)
+QUIET_TOKENS = 200  # after a network fault, links may need this long to prove that they are stable
+STEADY_TOKENS = 2  # a node that has run this long is known to all others
+STANDSTILL_TOKENS = 8  # a node is stalled if its messages wait this long and nothing is delivered to it
+# A node that resumes after a pause may wait this long to be readmitted (docs/engine.md).
+REJOINING_NS = 32 * SECOND
 
 
 class _Order(msgspec.Struct):
-    """The one order of a view: what every member that was there from the beginning must see a prefix of."""
+    """The total order of a view. Every member that was in the view from its beginning must see a prefix of it."""
 
     entries: list[str] = msgspec.field(default_factory=list)
-    positions: dict[str, int] = msgspec.field(default_factory=dict)  # "view m" -> index
+    positions: dict[str, int] = msgspec.field(default_factory=dict)  # "view <minor>" -> index in `entries`
 
 
 class _Run(msgspec.Struct):
@@ -38,26 +47,26 @@ class _Run(msgspec.Struct):
     number: int
     pending: dict[int, bytes] = msgspec.field(default_factory=dict)
     view: group.View | None = None
-    position: int | None = None  # in the order of the view; None: it joined where the order is not known yet
-    early: list[str] = msgspec.field(default_factory=list)
-    seen: set[bytes] = msgspec.field(default_factory=set)  # membership only
+    position: int | None = None  # index in the view's order; None: it joined at a point that is not known yet
+    early: list[str] = msgspec.field(default_factory=list)  # the entries seen while `position` is None
+    seen: set[bytes] = msgspec.field(default_factory=set)  # used for membership tests only
     last: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)
     has_left: bool = False
     room: int | None = None
-    moved_at: int = 0  # the last delivery or view, or the submission after which there was something to wait for
+    moved_at: int = 0  # time of the last delivery or view, or of the submission that began the wait
 
 
 class _Change(msgspec.Struct):
-    """How one member came into a view: from where, after how much, with whom."""
+    """How one member entered a view."""
 
-    former: ViewKey
-    position: int | None
-    transitional: tuple[int, ...]
+    former: ViewKey  # the view that it came from
+    position: int | None  # how many entries of that view it had seen
+    transitional: tuple[int, ...]  # the members that came with it
     run: int
 
 
 class GroupChecker:
-    """Sees everything; raises Violation at the first thing that does not hold."""
+    """An observer of all nodes that raises `Violation` at the first broken invariant."""
 
     def __init__(self, world: World, network: Network, token_ns: int) -> None:
         self._world = world
@@ -71,11 +80,12 @@ class GroupChecker:
         self._submitted: dict[bytes, int] = {}
         self._up_since: dict[int, int] = {}
         self._paused: dict[int, int] = {}
-        self._paused_at: dict[int, int] = {}  # the last time
-        self._woken: dict[int, tuple[int, int, tuple[int, ...]]] = {}  # node -> paused at, woken at, former nodes
+        self._paused_at: dict[int, int] = {}  # the start of each node's latest pause
+        # node -> (time of the pause, time of the resumption, nodes of its view before)
+        self._woken: dict[int, tuple[int, int, tuple[int, ...]]] = {}
         self._everyone: set[int] = set()
         self._last_pause_at = -(10**18)
-        self.changes = 0  # grows with whatever can make or end convergence
+        self.changes = 0  # counts the events that can establish or break convergence
         self.views = 0
         self.deliveries = 0
         self.submissions = 0
@@ -95,7 +105,7 @@ class GroupChecker:
         self._woken.pop(node, None)
 
     def removed(self, node: int) -> None:
-        """Takes note that a node is not in the settings any more. It runs, and nobody needs to have it in a view."""
+        """Record that a node was removed from the settings. It still runs, but no view has to include it."""
         self._up_since.pop(node, None)
 
     def joined(self, node: int, run: int) -> None:
@@ -103,7 +113,7 @@ class GroupChecker:
         self._runs[node] = _Run(run)
 
     def left(self, node: int) -> None:
-        """The manager asked to leave: submissions are still answered, then nothing more comes."""
+        """Record that the manager asked to leave. Its submissions are still answered, and then no more events come."""
         self.changes += 1
         self._runs[node].has_left = True
 
@@ -131,6 +141,7 @@ class GroupChecker:
             self._woken[node] = (since, self._world.now, tuple(run.view.nodes))
 
     def observed(self, node: int, event: group.EngineEvent) -> None:
+        """Check an event that the engine of `node` has sent to its manager."""
         self.changes += 1
         run = self._runs.get(node)
         if run is None:
@@ -199,7 +210,7 @@ class GroupChecker:
     def _compare_change(
         self, node: int, run: _Run, view: group.View, key: ViewKey, former: group.View | None, position: int | None
     ) -> None:
-        """Members that go together from one view to the next have delivered the same."""
+        """Check that members that move from one view to the next together have delivered the same messages."""
         mine = _Change(_key(former.id) if former else (0, 0), position, tuple(view.transitional), run.number)
         changes = self._changes.setdefault(key, {})
         for other, theirs in changes.items():
@@ -249,7 +260,7 @@ class GroupChecker:
         self._entry(node, run, _key(view.id), _brief(event.payload))
 
     def _entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
-        """The next thing that this member sees in the view's order."""
+        """Check the next entry that this member sees against the view's order, or append it to that order."""
         order = self._orders.setdefault(key, _Order())
         if run.position is None:
             run.early.append(entry)
@@ -275,7 +286,7 @@ class GroupChecker:
             run.position += 1
 
     def _check_reach(self, node: int, view: group.View) -> None:
-        """All nodes of a view have lately reached each other, both ways."""
+        """Check that all nodes of a view could recently reach each other in both directions."""
         limit = self._world.now - 2 * self._token_ns
         for a in view.nodes:
             for b in view.nodes:
@@ -286,7 +297,9 @@ class GroupChecker:
                     )
 
     def _check_left_out(self, node: int, view: group.View) -> None:
-        """Who runs and has had no trouble is in every view of a majority, as long as nothing but engines falters."""
+        """Check that a majority view includes every node that has been running steadily, provided that only engines
+        have failed.
+        """
         quiet_since = self._world.now - QUIET_TOKENS * self._token_ns
         if self._network.last_fault_at > quiet_since or self._last_pause_at > quiet_since:
             return
@@ -299,7 +312,7 @@ class GroupChecker:
                 )
 
     def _check_accusation(self, node: int, view: group.View) -> None:
-        """The first view of a node after its pause lacks nobody who runs and could be heard all the time."""
+        """Check that a node's first view after a pause includes every peer that was running and reachable all the time."""
         woken = self._woken.pop(node, None)
         if woken is None:
             return
@@ -324,7 +337,10 @@ class GroupChecker:
         return self._network.last_fault_at < since - 2 * self._token_ns
 
     def look(self) -> None:
-        """Now and then: nobody stands still. Whoever cannot be talked to is no member for long."""
+        """Check that no node is stalled. Call this periodically.
+
+        An unreachable node does not remain a member for long, so it cannot block delivery for long.
+        """
         limit = self._world.now - STANDSTILL_TOKENS * self._token_ns
         if self._paused or self._last_pause_at > limit:
             return
@@ -354,6 +370,7 @@ class GroupChecker:
         )
 
     def at_rest(self) -> None:
+        """Check the idle cluster: no submission is pending, and every member has seen all entries of its view."""
         for node, run in sorted(self._runs.items()):
             if run.pending:
                 self._fail(node, f"{len(run.pending)} submissions have no fate, first token {min(run.pending)}")
@@ -365,7 +382,7 @@ class GroupChecker:
         self._compare_late_joiners()
 
     def _compare_late_joiners(self) -> None:
-        """Checks views that began without managers: a manager that joined later must see what the first one sees."""
+        """Check the views that began without managers: a manager that joined later must see what the first one sees."""
         late: dict[ViewKey, list[tuple[int, int, list[str]]]] = {}
         for node, run in sorted(self._runs.items()):
             if run.early and run.view is not None:
@@ -388,9 +405,11 @@ def _key(view_id: ViewId) -> ViewKey:
 
 
 def _brief(payload: bytes) -> str:
+    """Return the name at the start of a payload: "node.run.token"."""
     return payload.split(b" ", 1)[0].decode()
 
 
 def _number(payload: bytes) -> tuple[int, int]:
+    """Return the manager's run and the token from the name of a payload."""
     _, run, token = payload.split(b" ", 1)[0].split(b".")
     return int(run), int(token)

@@ -1,9 +1,10 @@
-"""Engines of a cluster in virtual time, and a stub manager on each that talks all the time.
+"""Simulate the group layer (membership and ordered messaging) in virtual time, with a stub manager on each engine.
 
-`EngineNode` drives one HeartbeatEngine the way the host's driver does (header, gatekeeper, codec; only the seal is
-left out, and an address is the name of a network with a node's number), and hands its events to whoever listens: the
-stub here, whole managers elsewhere. `GroupCluster` is N of them on one network.
-`group_run` plays a seed with them.
+`EngineNode` drives one `HeartbeatEngine` as the host's driver does, with header, gatekeeper and codec. Only the
+cryptographic seal is left out, and an address is a network name plus a node number. The node passes the engine's events
+to a listener: a `StubManager` here, a real manager in other simulations.
+
+`GroupCluster` puts N such nodes on one network. The module `group_run` runs a seed on it.
 """
 
 from __future__ import annotations
@@ -56,9 +57,9 @@ RELEASES = (
     ((1, 2), (2, 3)),
     ((1, 2), (2, 2)),
     ((2, 3), (1, 4)),
-)  # of one cluster: all share a version
+)  # each entry is a mix of releases for one cluster; they all share a protocol version
 
-Versions = tuple[int, int]  # oldest and newest of the protocol that an engine speaks
+Versions = tuple[int, int]  # the oldest and the newest protocol version that an engine supports
 EngineFactory = Callable[[EngineConfiguration], HeartbeatEngine]
 Listener = Callable[[group.EngineEvent], None]
 
@@ -66,8 +67,11 @@ Listener = Callable[[group.EngineEvent], None]
 def engine_configuration(
     node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = TODAY, **shared: int
 ) -> EngineConfiguration:
-    """Nodes 1..`nodes`; a link whose name begins with "serial" is a slow line, with "multicast" one where a datagram
-    reaches all. `shared`: more of the agreed settings."""
+    """Build the engine configuration of `node` in a cluster of the nodes 1..`nodes`.
+
+    A link whose name begins with "serial" is a slow line. On a link whose name begins with "multicast", a datagram
+    reaches all nodes. `shared` overrides further cluster-wide settings.
+    """
     ids = range(1, nodes + 1)
     members = tuple(ConfiguredNode(name=f"node{n}", id=n) for n in ids)
     agreed = Agreed(cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum())
@@ -95,7 +99,7 @@ _WRITTEN = tuple(bytes(byte ^ version for byte in range(256)) for version in ran
 
 
 def _written(body: bytes, version: int) -> bytes:
-    """What a version makes of the bytes, and back again: who does not speak it could read nothing."""
+    """Scramble or unscramble a body by protocol version, so that a node without that version cannot decode it."""
     return body if version == wire.VERSION_OLDEST else body.translate(_WRITTEN[version])
 
 
@@ -108,7 +112,7 @@ def _kind(link: str) -> LinkKind:
 
 
 class EngineNode:
-    """One computer with its engine. `listener` gets what the engine tells its manager."""
+    """One computer with its engine. `listener` receives the events that the engine sends to its manager."""
 
     def __init__(
         self,
@@ -131,14 +135,18 @@ class EngineNode:
         self._probe_random = world.stream(f"probes{self.id}")
         self._stored_counter = 0
         self.incarnation = 0
-        self._sequences: dict[int, int] = {}  # by the link's number
+        self._sequences: dict[int, int] = {}  # by link number
         self._follow(configuration, {})
         self._gatekeeper = Gatekeeper(())
-        self._lives: dict[int, int] = {}  # of each peer, the latest life that the engine here has heard
+        # per peer: the latest life (start count) that this engine has heard from
+        self._lives: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
 
     def _follow(self, configuration: EngineConfiguration, former: dict[tuple[int, int], tuple[str, ...]]) -> None:
-        """Notes by which networks each peer is reached on each link, `former` ones included, as the host's driver opens its sockets."""
+        """Record the networks that reach each peer on each link, just as the host's driver opens its sockets.
+
+        The routes in `former` are kept.
+        """
         self._follows = configuration
         self._links = {link.name: link for link in configuration.links}
         self._names = {link.number: link.name for link in configuration.links}
@@ -155,7 +163,7 @@ class EngineNode:
         return self.computer.is_on
 
     def install(self, speaks: Versions) -> None:
-        """Another release, which is used from the next start."""
+        """Install a release that supports other protocol versions. It takes effect at the next start."""
         self.configuration = msgspec.structs.replace(self.configuration, speaks=speaks)
 
     def start(self) -> None:
@@ -175,14 +183,14 @@ class EngineNode:
         self.world.note(self.computer.name, "CRASH")
 
     def stop(self) -> None:
-        """Orderly: says good-bye first."""
+        """Stop the node cleanly: the engine notifies its peers first."""
         self.handle(StopRequested(cause="asked to"))
         self.computer.crash()
         self.engine = None
         self.world.note(self.computer.name, "STOP")
 
     def request(self, request: group.EngineRequest) -> None:
-        """Takes a request from the manager's socket."""
+        """Pass a request from the manager to the engine, after the delay of the socket."""
         life = self.computer.life
 
         def arrive() -> None:
@@ -227,7 +235,7 @@ class EngineNode:
         if not oldest <= version <= newest:
             raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
         if link not in self._links:
-            return  # closed meanwhile
+            return  # the link has been closed in the meantime
         by = self._links[link]
         reached: dict[str, list[int]] = {}
         for peer in by.widened(peers, packet):
@@ -311,7 +319,7 @@ class EngineNode:
             )
 
     def _check_life(self, header: wire.Header) -> None:
-        """Ground truth: once the engine has heard one life of a peer, nothing of an earlier one may reach it."""
+        """Check that no packet of a peer's earlier life reaches the engine once it has heard from a later life."""
         life = self._births[header.incarnation]
         if life < self._lives.get(header.source, 0):
             raise Violation(
@@ -322,7 +330,7 @@ class EngineNode:
 
 
 class StubManager:
-    """Joins, submits numbered messages, and lets the checker see all it sends and gets."""
+    """A minimal manager that joins the group, submits numbered messages, and reports all its traffic to the checker."""
 
     def __init__(self, node: EngineNode, checker: GroupChecker) -> None:
         self._node = node
@@ -352,13 +360,13 @@ class StubManager:
             self.is_joined = False
 
     def kill(self) -> None:
-        """The process ends; its engine sees the socket close."""
+        """Kill the manager process. Its engine sees the socket close."""
         if self.is_joined:
             self.vanish()
             self._node.manager_gone("killed")
 
     def vanish(self) -> None:
-        """The process ends together with its computer."""
+        """Let the manager process die together with its computer, without a notice to the engine."""
         if self.is_joined:
             self._checker.killed(self._node.id)
             self.is_joined = False
@@ -377,7 +385,7 @@ class StubManager:
 
 
 class GroupCluster:
-    """N engines with stub managers on one network, under one checker."""
+    """N engines with stub managers on one network, watched by one checker."""
 
     def __init__(
         self,
@@ -432,7 +440,7 @@ class GroupCluster:
         self.world.run_until(self.world.now + int(seconds * SECOND))
 
     def run_while(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Runs as long as the condition holds; False if it still does when the time is over."""
+        """Run as long as `condition` holds. Return False if it still holds after `seconds`."""
         until = self.world.now + int(seconds * SECOND)
         while condition():
             if not self.world.step(until):
@@ -441,21 +449,28 @@ class GroupCluster:
         return True
 
     def protocols(self) -> dict[int, int | None]:
-        """The version of the protocol at which each running node's view runs."""
+        """Return the protocol version that each running node's view uses."""
         return {n: node.engine.protocol for n, node in self.nodes.items() if node.engine is not None}
 
     def newest_shared(self) -> int:
+        """Return the newest protocol version that all running nodes support."""
         return min(node.configuration.speaks[1] for node in self.nodes.values() if node.is_up)
 
     def is_converged(self) -> bool:
-        """All running nodes are in one view with all their managers, and hear each other, and nothing is unanswered."""
+        """Return whether the cluster has converged.
+
+        That means that all running nodes and their managers are in one view, the nodes hear each other, and no
+        submission is pending.
+        """
         if self.checker.changes == self._diverged_at:
-            return False  # it was not so, and nothing has happened since
+            return False  # the last check failed, and nothing has happened since
         self._diverged_at = -1 if (is_so := self._is_converged()) else self.checker.changes
         return is_so and self._all_hear()
 
     def _all_hear(self) -> bool:
-        """Who has just lost somebody is about to leave the view."""
+        """Return whether all running nodes hear each other. A node that has just lost a peer is about to leave the
+        view.
+        """
         engines = {n: node.engine for n, node in self.nodes.items() if node.is_up and isinstance(node, EngineNode)}
         return all(
             engine is None or set(engine.detector.heard_peers) >= set(engines) - {n} for n, engine in engines.items()

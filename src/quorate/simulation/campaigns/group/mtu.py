@@ -1,8 +1,9 @@
-"""One seed's run of paths with a small MTU: they drop large datagrams silently, while the managers send large messages.
+"""Simulate one seed with paths that have a small MTU and silently drop large datagrams, while the managers send large
+messages.
 
-A seed draws the paths (one direction or both, one link or all), their MTU, and whether the fault is there from the start or appears in the
-middle of a message. Checked: no node leaves the view, every message is delivered, exactly the broken paths are reported, and all paths get
-full packets again after they have healed.
+The seed determines the paths (one direction or both, one link or all), their MTU, and whether the fault is there from
+the start or appears in the middle of a message. The run checks that no node leaves the view, every message is
+delivered, exactly the broken paths are reported, and all paths get full-size packets again after they have healed.
 """
 
 from __future__ import annotations
@@ -19,15 +20,15 @@ from quorate.simulation.world import Violation
 from .cluster import GroupCluster
 from .run import GroupRun
 
-MTUS = (DATAGRAM_BYTES_MIN, 400, 548, 1000, 1232, 1272, 1392)  # as the payload of a datagram
-REPORT_SECONDS = 12  # two large heartbeats are missed, and the search ends
+MTUS = (DATAGRAM_BYTES_MIN, 400, 548, 1000, 1232, 1272, 1392)  # in bytes of datagram payload
+REPORT_SECONDS = 12  # time to miss two large heartbeats and to finish the MTU search
 HEAL_SECONDS = 7
 
 Path = tuple[str, int, int]  # link, sender, receiver
 
 
 class _Observer:
-    """Follows which paths the engines report, and fails when a view loses a node."""
+    """Tracks which paths the engines report, and raises `Violation` when a view loses a node."""
 
     def __init__(self, cluster: GroupCluster) -> None:
         self.reported: set[Path] = set()

@@ -1,7 +1,8 @@
-"""Planted bugs of the group layer: each a patch of one function, to show that the checkers bite.
+"""Mutants (deliberate bugs) of the group layer, which show that its checkers detect real errors.
 
-The core has no hooks for this. A mutant replaces a function of a core class for the length of a `with` block; the
-registry `MUTANTS` is what `quorate simulate --mutants` lists and what the test plants one by one.
+A mutant replaces a function of the core for the duration of a `with` block, so the core needs no hooks for it. The
+private functions below are the replacements, and `MUTANTS` describes the bug of each. `quorate simulate --mutants`
+lists that registry, and the test applies its entries one by one.
 """
 
 from __future__ import annotations
@@ -28,26 +29,25 @@ from .mtu import run_mtu
 from .run import GroupRun, run_group
 from .token import run_token
 
-FLAPS_FREE = 2
+FLAPS_FREE = 2  # the number of link flaps that are tolerated before a link must prove that it is stable
 
 
 class GroupMutant(msgspec.Struct, frozen=True):
-    """`name` is the option's value; `bug` says in a sentence what is wrong with the planted code. `is_of_settings`: it shows when
-    settings change; `is_of_token`: when the token adapts; `is_of_mtu`: when a path has a small MTU."""
+    """A deliberate bug: `replacement` takes the place of `owner.attribute`."""
 
-    name: str
-    bug: str
+    name: str  # the value of the command-line option
+    bug: str  # one sentence that says what is wrong with the patched code
     owner: Any
     attribute: str
     replacement: Any
-    also: tuple[tuple[Any, str, Any], ...] = ()
-    kinds: tuple[str, ...] = ()
-    is_of_settings: bool = False
-    is_of_token: bool = False
-    is_of_mtu: bool = False
+    also: tuple[tuple[Any, str, Any], ...] = ()  # further patches, as (owner, attribute, replacement)
+    kinds: tuple[str, ...] = ()  # the fault kinds that expose it soonest
+    is_of_settings: bool = False  # it shows when the settings change
+    is_of_token: bool = False  # it shows when the token timeout adapts
+    is_of_mtu: bool = False  # it shows when a path has a small MTU
 
     def shown_by(self, seed: int, nodes: int) -> GroupRun:
-        """One seed's run of the kind that may show it; the bug must be planted."""
+        """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
         if self.is_of_settings:
             return GroupRun(seed, nodes, run_changes(seed).violation)
         if self.is_of_mtu:
@@ -58,6 +58,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
 
     @contextmanager
     def planted(self) -> Iterator[None]:
+        """Apply the patches for the duration of a `with` block."""
         patches = ((self.owner, self.attribute, self.replacement), *self.also)
         originals = [owner.__dict__[attribute] for owner, attribute, _ in patches]
         for owner, attribute, replacement in patches:
@@ -310,7 +311,8 @@ MUTANTS: tuple[GroupMutant, ...] = (
         OrderLog,
         "free",
         _free_on_own_ack,
-        ((Conversation, "deaf", _deaf_stay),),  # it would heal this: who can't be given what it lacks is left out
+        # otherwise the bug is masked: a member whose gaps cannot be filled is excluded
+        ((Conversation, "deaf", _deaf_stay),),
         kinds=_MERGES,
     ),
     GroupMutant(
@@ -519,8 +521,11 @@ MUTANTS: tuple[GroupMutant, ...] = (
 
 
 def hunt(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
-    """The first run that shows the planted bug, or None. A mutant with `kinds` is hunted with these faults, which make it
-    show sooner; the others with whatever a seed draws."""
+    """Return the first run that exposes the mutant, or None.
+
+    A mutant with `kinds` runs with these faults, which expose it sooner. The others run with the faults that the seed
+    draws.
+    """
     with mutant.planted():
         for seed in seeds:
             for nodes in (

@@ -1,6 +1,8 @@
-"""One seed of the group layer: start in disorder, faults drawn from the seed, healing, convergence, silence.
+"""Run one seed of the group layer simulation: a staggered start, random faults, healing, convergence and a quiet
+period.
 
-Decided here: which faults there are and when. The nodes and their cluster are in `group`, what must hold in `group_checkers`.
+This module decides which faults occur and when. The nodes and the cluster are in `group`, and the invariants are in
+`group_checkers`.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from .cluster import RELEASES, EngineFactory, EngineNode, GroupCluster
 
 
 class GroupRun(msgspec.Struct):
-    """What one seed did. `violation` is None when all held."""
+    """The result of one seed. `violation` is None if all invariants held."""
 
     seed: int
     nodes: int
@@ -36,7 +38,7 @@ class GroupRun(msgspec.Struct):
 
 
 class _Faults:
-    """Draws faults for one run: each seed has its own mixture ("swarm")."""
+    """Draws and injects the faults of one run. Each seed has its own mix of fault kinds (swarm testing)."""
 
     KINDS = (
         "crash",
@@ -78,7 +80,7 @@ class _Faults:
         self._versions = versions
 
     def install_some(self, node: int) -> None:
-        """The node, which is down, gets one of the releases that this seed mixes."""
+        """Install one of this seed's releases on a node that is down."""
         if self.releases:
             self.cluster.nodes[node].install(self._versions.choice(self.releases))
 
@@ -101,6 +103,7 @@ class _Faults:
         self._next()
 
     def _do(self, kind: str) -> bool:
+        """Inject a fault of this kind at a random node. Return False if it is not possible now."""
         cluster, draw = self.cluster, self.random
         node = draw.choice(tuple(cluster.nodes))
         other = draw.choice([n for n in cluster.nodes if n != node])
@@ -132,7 +135,7 @@ class _Faults:
                 return False
             hears, is_heard = draw.sample(
                 network.links, 2
-            )  # the node hears the others on one link only, and they hear it on the other
+            )  # the node receives on one link only, and its own packets arrive only on the other
             for peer in [n for n in cluster.nodes if n != node]:
                 for link in network.links:
                     (network.mend if link == hears else network.cut)(peer, node, link)
@@ -184,7 +187,7 @@ class _Faults:
             self.cluster.resume(node)
 
     def end(self) -> None:
-        """Everything works again."""
+        """Heal the network, and resume, start or rejoin every node."""
         self.cluster.network.heal()
         for node, engine_node in self.cluster.nodes.items():
             self._wake(node)
@@ -195,7 +198,10 @@ class _Faults:
 
 
 def _talk(cluster: GroupCluster, until: int) -> None:
-    """Every manager submits now and then until the end; of many, each less often."""
+    """Make every manager submit messages at random times until `until`, and check progress periodically.
+
+    In a large cluster each manager submits less often.
+    """
     draw = cluster.world.stream("talk")
     gap_tokens = draw.choice((0.01, 0.05, 0.3)) * max(1, len(cluster.nodes) / 8) ** 2
 
@@ -215,8 +221,10 @@ def _talk(cluster: GroupCluster, until: int) -> None:
 
 
 def convergence_bound_seconds(cluster: GroupCluster) -> float:
-    """The time that the nodes may need after healing: the longest proving time of any link, then time to hear, to lose patience twice, and
-    to repair.
+    """Return the time that the nodes may need to converge after healing.
+
+    This is the longest time that any link needs to prove that it is stable, plus the time to hear the peers, to time
+    out twice, and to repair.
     """
     proving = 0
     for node in cluster.nodes.values():
@@ -238,8 +246,11 @@ def run_group(
     kinds: tuple[str, ...] = (),
     make_cluster: Callable[..., GroupCluster] | None = None,
 ) -> GroupRun:
-    """One run: start in disorder, faults for some tokens, healing, convergence, silence. `kinds` instead of those that
-    the seed would draw; `make_cluster` (name, nodes, token_ms, links) for another engine."""
+    """Run one seed: a staggered start, faults for several token timeouts, healing, convergence and a quiet period.
+
+    `kinds` replaces the fault kinds that the seed would draw.
+    `make_cluster(name, nodes, token_ms, links)` builds a cluster with another engine.
+    """
     draw = random.Random(f"{seed}/run")
     token_ms = draw.choice((200, 1000))
     links = (

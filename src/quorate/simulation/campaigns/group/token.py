@@ -1,8 +1,13 @@
-"""One seed's run of a token that adapts: a calm time, then processes that pause and links that stutter, then a crash.
+"""Simulate one seed with an adaptive token timeout: a calm period, then process pauses and short link outages, then a
+crash.
 
-Checked: nobody who runs is ever lost, as long as no silence is longer than what four times the longest one so far, or the
-shortest token, allow; and a node that crashes in a calm cluster is lost within the shortest token. Between two nodes the second link is
-a cable without a switch: whoever pulls it takes the carrier away, and so does a node that loses its power.
+Two things are checked:
+- No running node is declared lost, as long as every silence stays within the shortest token timeout or within four
+  times the longest silence so far.
+- A node that crashes in a calm cluster is declared lost within the shortest token timeout.
+
+In a two-node cluster the second link is a direct cable without a switch. It loses its carrier when it is unplugged, and
+when a node loses power.
 """
 
 from __future__ import annotations
@@ -21,27 +26,27 @@ from .cluster import GroupCluster
 
 TOKEN_MS = 1000
 SHORTEST_MS = (250, 300, 400)
-CALM_S = 66  # the token has reached its shortest by then
+CALM_S = 66  # by then the token timeout has shrunk to its minimum
 MARGIN = 4
-SHARE = 0.7  # of the silence that is allowed; beats and their delay take the rest
+SHARE = 0.7  # share of the allowed silence that a fault uses; heartbeat interval and delay take the rest
 JITTER_NS = 8 * MILLISECOND
-STAGGER_S = 0.12  # processes of a machine that stood still go on one after the other
+STAGGER_S = 0.12  # after the host was frozen, its processes resume one by one within this time
 KINDS = ("pause", "stutter", "standstill")
-CABLE = "ring"  # between two nodes: without a switch
+CABLE = "ring"  # in a two-node cluster this link is a direct cable
 
 
 class TokenRun(msgspec.Struct):
-    """What one seed did. `noticed_ms`: from the crash to the first view without the node."""
+    """The result of one seed."""
 
     seed: int
     violation: str | None = None
     faults: int = 0
-    noticed_ms: int = 0
+    noticed_ms: int = 0  # from the crash to the first view without the node
     trace: tuple[str, ...] = ()
 
 
 class _Watch:
-    """Every view is looked at: who runs must be in it."""
+    """Checks that every view contains all running nodes, and records when the crash is detected."""
 
     def __init__(self, cluster: GroupCluster) -> None:
         self._cluster = cluster
@@ -67,7 +72,7 @@ class _Watch:
 
 
 class _Unrest:
-    """Silences, each as long as those before it allow."""
+    """Injects silences. The earlier silences determine how long the next one may be."""
 
     def __init__(self, cluster: GroupCluster, shortest_ms: int, luck: random.Random) -> None:
         self._cluster = cluster
@@ -78,7 +83,7 @@ class _Unrest:
             self._kinds.append("unplug")
 
     def strike(self) -> None:
-        """One of them, and the time until all is well again."""
+        """Inject one silence, and run until the cluster has recovered."""
         cluster, luck = self._cluster, self._luck
         length = int(luck.uniform(0.2, 1) * SHARE * self._allowed_ns)
         kind = luck.choice(self._kinds)
@@ -112,7 +117,7 @@ class _Unrest:
         tell_carrier(cluster, True)
 
     def _stand_still(self, length: int) -> None:
-        """The whole machine, on which all nodes are."""
+        """Freeze the host on which all nodes run."""
         cluster = self._cluster
         for node in cluster.nodes:
             cluster.pause(node)

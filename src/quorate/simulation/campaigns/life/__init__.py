@@ -1,1 +1,3 @@
-"""The life of a cluster: nodes come, go and are replaced, settings change, files are edited, and at every step something fails."""
+"""The cluster lifecycle simulation: nodes are added, removed and replaced, settings change and files are edited, with
+faults at every step.
+"""

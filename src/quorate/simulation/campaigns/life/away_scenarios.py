@@ -1,6 +1,8 @@
-"""Changes of who belongs to the cluster and of who decides a split, from every state: a node is away, there is an arbiter, a tie-breaker.
+"""Lifecycle scenarios that change the membership or the quorum rules, mostly while a node is offline.
 
-No fault comes while such a change is made, so nobody who is here may lose the right to serve by it, and nobody may end itself later.
+They start from every state: with a node stopped, lost or online, and with or without an arbiter (a third party that
+decides a split) or a tie-breaker. No fault is injected during the change. So no online node may lose its permission to
+run resources, and no node may self-fence later.
 """
 
 from __future__ import annotations
@@ -17,10 +19,11 @@ from quorate.simulation.world import Violation
 from .run import LOCK, NODES_MAX, Life
 from .scenarios import Act, added, stop
 
-OVER_NS = 40 * SECOND  # by then a change is over, or waits for somebody
-ENDS_NS = 80 * SECOND  # longer than a node without the right to serve waits before it ends itself
+OVER_NS = 40 * SECOND  # by then a change is complete, or is waiting for a node
+ENDS_NS = 80 * SECOND  # longer than a node that may not run resources waits before it self-fences
 LOST_NS = 20 * SECOND
 
+# A function that returns the new settings. Its last argument names the offline node, or any node if all are online.
 Change = Callable[[Life, Agreed, str], Agreed]
 """The next settings; the name is that of who is away, or of anybody."""
 
@@ -41,7 +44,7 @@ def _grown(life: Life, agreed: Agreed, name: str) -> Agreed:
 
 
 def _tie_breaker(life: Life, agreed: Agreed, name: str) -> Agreed:
-    """Set where there is none, else taken away."""
+    """Enable `auto_tie_breaker` if it is off, and disable it otherwise."""
     is_wanted = not agreed.quorum.auto_tie_breaker
     values = {"auto_tie_breaker": str(is_wanted).lower()}
     if len(agreed.nodes) == 2 and not agreed.arbiters:
@@ -61,6 +64,8 @@ CHANGES: dict[str, Change] = {
 
 
 def _act(kind: str, change: Change) -> Act:
+    """Build the scenario that applies `change` while a random node is stopped, lost or online."""
+
     def run(life: Life) -> str:
         agreed = life.present()
         if agreed is None or len(agreed.nodes) < 2:
@@ -68,11 +73,11 @@ def _act(kind: str, change: Change) -> Act:
         name = life.luck.choice([node.name for node in agreed.nodes])
         how = life.luck.choice(("stopped", "stopped", "lost", "here"))
         if kind in ("rename", "remove-the-stopped") and how == "here":
-            how = "stopped"  # neither is done to a node that runs
+            how = "stopped"  # a running node can be neither renamed nor removed
         try:
             change(life, agreed, name)
         except ChangeError:
-            return ""  # there is no arbiter, or there is one
+            return ""  # the change does not apply, e.g. the arbiter is missing or exists already
         life.kept_away = name
         try:
             if not _sent_away(life, name, how) or (agreed := life.present()) is None:
@@ -82,7 +87,7 @@ def _act(kind: str, change: Change) -> Act:
                 _back_unheard(life, name, how)
             _brought_back(life, name, how)
         except ChangeError:
-            return ""  # without this node it cannot be
+            return ""  # the change is not possible without this node
         finally:
             life.kept_away = ""
         return f"{kind} while {name} is {how}: {'done' if done else 'refused'}"
@@ -91,6 +96,7 @@ def _act(kind: str, change: Change) -> Act:
 
 
 def _sent_away(life: Life, name: str, how: str) -> bool:
+    """Stop the node or cut its power, as `node_state` says. Return whether that worked."""
     if how == "stopped":
         return stop(life, name)
     if how == "lost":
@@ -109,7 +115,7 @@ def _is_without(manager: object, name: str) -> bool:
 
 
 def _serving(life: Life) -> list[str]:
-    """Who is here and may serve."""
+    """Return the members that are permitted to run resources."""
     return [
         name
         for name in life.members
@@ -118,7 +124,7 @@ def _serving(life: Life) -> list[str]:
 
 
 def _made(life: Life, following: Agreed) -> bool:
-    """Whether it is done. Nobody who may serve loses that by it."""
+    """Request the change, and return whether it was applied. Check that no node loses its permission to run resources."""
     life.cluster.arbiters.build(following.arbiters)
     here = _serving(life)
     answers = life.cluster.ask_later(life.luck.choice(life.members), following)
@@ -144,10 +150,10 @@ def _made(life: Life, following: Agreed) -> bool:
 
 
 def _back_unheard(life: Life, name: str, how: str) -> None:
-    """Starts a node with the former settings. It reaches the former arbiter but no other node, and must not get quorum."""
+    """Start a node with the old settings. It reaches the old arbiter but no other node, and must not get quorum."""
     node, partition = life.cluster.nodes[name], Partition.around(life.cluster, [name])
     if node.manager is not None:
-        return  # it has booted since it was fenced, and knows of the change
+        return  # it has rebooted since it was fenced, and knows about the change
     partition.inject(life.cluster)
     node.boot() if how == "lost" else node.start_software()
     life.world.run_until(life.world.now + LOST_NS)
@@ -155,8 +161,11 @@ def _back_unheard(life: Life, name: str, how: str) -> None:
 
 
 def _brought_back(life: Life, name: str, how: str) -> None:
-    """Under its new name, if it has one. Nobody ends itself later for what was changed."""
-    agreed = life.truth()  # who was away may have other settings
+    """Bring the node back online, under its new name if it was renamed.
+
+    Then run long enough to show that no node self-fences because of the change.
+    """
+    agreed = life.truth()  # the node that was offline may have other settings
     if agreed is None:
         return
     names = {node.name for node in agreed.nodes}
@@ -165,7 +174,8 @@ def _brought_back(life: Life, name: str, how: str) -> None:
         node.boot() if how == "lost" else node.start_software()
     else:
         life.cluster.nodes.pop(name).power_off()
-    for other in sorted(names - set(life.cluster.nodes)):  # the same machine under another name, or a new one
+    # the same machine under another name, or a new machine
+    for other in sorted(names - set(life.cluster.nodes)):
         if other == life.cluster.other_name(name):
             life.cluster.outlets.pop(other, None)
             life.cluster.outlets[name] = other

@@ -1,4 +1,4 @@
-"""Many lives: `quorate simulate --life`."""
+"""The command `quorate simulate --life`: run the cluster lifecycle simulation for many seeds, and print a summary."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ ACTS = scenarios.ACTS | away_scenarios.ACTS
 
 
 def life_of(seed: int, kinds: tuple[str, ...] = ()) -> Life:
-    """Where changes while a node is away can come, some have an arbiter or a remote node from the beginning."""
+    """Build the simulation of one seed.
+
+    If scenarios with an offline node can be drawn, some seeds start with an arbiter or a remote node.
+    """
     if kinds and not away_scenarios.ACTS.keys() & set(kinds):
         return Life(seed, kinds)
     has_arbiter, has_remote = (
@@ -36,6 +39,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _told(found: Iterable[LifeOutcome], lines: int, chosen: str) -> int:
+    """Print the violations and the totals, and return the exit status."""
     totals = Totals()
     for outcome in found:
         totals.add(outcome)

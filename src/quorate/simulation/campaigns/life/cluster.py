@@ -1,6 +1,7 @@
-"""A simulated cluster with an administrator, who adds and removes machines, edits files and asks for other settings.
+"""The cluster of the lifecycle simulation, with an administrator who adds and removes machines, edits files and changes
+the settings.
 
-A new machine has the quorate.toml of the others and an empty disk.
+A new machine gets the same quorate.toml as the others, and an empty disk. `Agreed` holds the cluster-wide settings.
 """
 
 from __future__ import annotations
@@ -23,11 +24,11 @@ from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import World
 
 STEP_NS = 100 * MILLISECOND
-LOOK_NS = 5 * SECOND  # between two looks of a manager at its file
+LOOK_NS = 5 * SECOND  # the interval at which a manager polls its quorate.toml
 
 
 def cib_of(site: Piece | None = None) -> bytes:
-    """The CIB of a life. `site` is a remote node with its service."""
+    """Build the initial CIB. `site` is the configuration of a remote node and its service."""
     more, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE])
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
@@ -37,7 +38,7 @@ def cib_of(site: Piece | None = None) -> bytes:
 
 
 def id_of(name: str) -> int:
-    """n2 has the id 2, and keeps it as m2."""
+    """Return the node id for a name. n2 has the id 2, and keeps it when it is renamed to m2."""
     return int(name[1:])
 
 
@@ -46,7 +47,7 @@ def address(name: str) -> str:
 
 
 def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> Settings:
-    """The settings of the first of these nodes, as `quorate init` writes them."""
+    """Return the settings of the first of these nodes, as `quorate init` writes them."""
     is_pair = len(names) == 2 and not arbiters
     return Settings(
         cluster="life",
@@ -68,7 +69,10 @@ def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> 
 
 
 class AdministeredCluster(SimulatedCluster):
-    """The cluster of one life. `nodes` has all machines that there are, and `agreed` says which of them belong to the cluster."""
+    """The cluster of one lifecycle run.
+
+    `nodes` holds all machines that exist. The result of `agreed_settings` says which of them belong to the cluster.
+    """
 
     def __init__(
         self, world: World, names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), site: Piece | None = None
@@ -83,7 +87,7 @@ class AdministeredCluster(SimulatedCluster):
             self.add_remote(REMOTE).boot()
 
     def add_machine(self, name: str, file: Agreed) -> SimulatedNode:
-        """New, or the place of one that is gone: the disk is empty."""
+        """Add and boot a machine with an empty disk. It is either a new node or the replacement of a lost one."""
         node = self.add(self._local(name, file))
         node.boot()
         return node
@@ -93,10 +97,13 @@ class AdministeredCluster(SimulatedCluster):
         return next(f"n{i}" for i in range(1, 99) if i not in taken)
 
     def other_name(self, name: str) -> str:
+        """Return the name that a rename gives to this node: n2 becomes m2, and m2 becomes n2."""
         return f"{'m' if name[0] == 'n' else 'n'}{name[1:]}"
 
     def edit(self, name: str, file: Agreed) -> None:
-        """Somebody edits the quorate.toml of a node; it is read when the software starts, and a few seconds later where that runs."""
+        """Edit the quorate.toml of a node. The node reads it at its next start, or within a few seconds if it is
+        running.
+        """
         node = self.nodes[name]
         node.manager_configuration = self._local(name, file)
         self.world.after(self.between(0, LOOK_NS), node.look_at_file)
@@ -105,6 +112,7 @@ class AdministeredCluster(SimulatedCluster):
         return ManagerConfiguration.of(msgspec.structs.replace(file.over(self._settings), node=name), "simulated")
 
     def wait(self, is_so: Callable[[], bool], longest_ns: int) -> bool:
+        """Run until `condition` holds, for at most `longest_ns`. Return whether it holds."""
         end = self.world.now + longest_ns
         while not is_so():
             if self.world.now >= end:
@@ -113,22 +121,26 @@ class AdministeredCluster(SimulatedCluster):
         return True
 
     def rests(self, longest_ns: int = 60 * SECOND) -> bool:
+        """Run until the cluster is idle and nothing is missing. Return False on a timeout."""
         return self.wait(lambda: not idle.busy(self) and not idle.missing(self), longest_ns)
 
     def agreed(self, name: str) -> Agreed | None:
+        """Return the cluster-wide settings in this node's CIB, or None if it has none or its manager is down."""
         manager = self.nodes[name].manager
         return agreed_in(manager.state.cib) if manager is not None else None
 
     def ask_settings(
         self, name: str, following: Agreed | None = None, *, force: bool = False, longest_ns: int = 25 * SECOND
     ) -> SettingsReply | None:
-        """The answer, as a command gets it; None: there is none in time."""
+        """Query the settings, or request `new_settings`. Return the reply that a command would get, or None on a
+        timeout.
+        """
         answers = self.ask_later(name, following, force=force)
         self.wait(lambda: bool(answers), longest_ns)
         return answers[0] if answers else None
 
     def ask_later(self, name: str, following: Agreed | None = None, *, force: bool = False) -> list[SettingsReply]:
-        """The answer will stand in the list."""
+        """Send the request without waiting. Return a list to which the reply will be appended."""
         serial, request = self.new_request("settings")
         answers: list[SettingsReply] = []
 
@@ -144,7 +156,7 @@ class AdministeredCluster(SimulatedCluster):
         return answers
 
     def set_option(self, node: str, name: str, value: str, longest_ns: int = 25 * SECOND) -> bool:
-        """Sets a cluster option through a node. Returns whether it was done."""
+        """Set a cluster option through a node, and return whether it succeeded."""
         serial, request = self.new_request("option")
         pair = f'<nvpair id="option-{name}" name="{name}" value="{value}"/>'
         xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
@@ -162,5 +174,6 @@ class AdministeredCluster(SimulatedCluster):
         return self.wait(lambda: bool(answers), longest_ns) and not getattr(answers[0], "rc", 1)
 
     def present(self, name: str) -> Agreed | None:
+        """Query a node for the current cluster-wide settings. Return None if it does not reply."""
         told = self.ask_settings(name)
         return told.agreed if told is not None else None

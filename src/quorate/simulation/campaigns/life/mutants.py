@@ -1,4 +1,7 @@
-"""Planted bugs in the care of the cluster's settings: each must be caught."""
+"""Mutants (deliberate bugs) in the handling of the cluster settings. The lifecycle simulation must catch each of them.
+
+Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""One life: changes of who belongs to the cluster and of what it works by, with a fault somewhere in each, and rest at the end."""
+"""One run of the lifecycle simulation: a series of membership and settings changes, each with a possible fault.
+
+After each scenario all faults are healed, and the cluster must become idle and consistent. `Agreed` holds the
+cluster-wide settings, and its epoch is their version number.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +34,16 @@ from .cluster import AdministeredCluster, id_of
 FORM_NS = 60 * SECOND
 PEACE_NS = 180 * SECOND
 LOOK_NS = 250 * MILLISECOND
-NOTICED_NS = 8 * SECOND  # by then the others have seen that a node stood still, and it goes on
-FAULT_MS = 3_000  # within this time after a change was begun something fails
-TEAR_NS = 100_000  # between two looks for the worst moment
+NOTICED_NS = 8 * SECOND  # by then the others have noticed that a node was frozen, and it has resumed
+FAULT_MS = 3_000  # a fault is injected within this time after a change begins
+TEAR_NS = 100_000  # the interval of polling for the worst moment to split the cluster
 NODES_MAX = 5
 LOCK = Arbiter(name="office", kind="lock", options={"url": "https://lock.example.net:5480", "token_file": "/token"})
 
 
 class LifeOutcome(msgspec.Struct):
+    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+
     seed: int
     nodes: int = 0
     virtual_s: float = 0.0
@@ -48,7 +54,7 @@ class LifeOutcome(msgspec.Struct):
 
 
 class Life:
-    """`run()` plays the seed."""
+    """The lifecycle simulation of one seed. `run()` executes it."""
 
     def __init__(
         self, seed: int, kinds: tuple[str, ...] = (), *, has_arbiter: bool = False, has_remote: bool = False
@@ -62,12 +68,13 @@ class Life:
         self.owners, self.health = Owners(self.cluster), Health(self.cluster)
         self.calm = Calm()
         self.cluster.observers += [self.owners, self.health, self.calm]
-        self.told: dict[int, Agreed] = {}  # what a client was told to hold, by epoch
-        self.doubts: set[str] = set()  # nodes whose coming or going no command has confirmed; membership only
-        self.kept_away = ""  # a node that nobody switches on yet
+        self.told: dict[int, Agreed] = {}  # the settings that clients were told are in force, by epoch
+        # nodes whose addition or removal no command has confirmed; used for membership tests only
+        self.doubts: set[str] = set()
+        self.kept_away = ""  # a node that must not be powered on yet
         self._kinds = kinds
         self.outcome = LifeOutcome(seed=seed, nodes=len(self.cluster.nodes))
-        self._is_peace = False  # no fault begins any more
+        self._is_peace = False  # no new fault may be injected
 
     def run(self, acts: Mapping[str, Callable[[Life], str]]) -> LifeOutcome:
         try:
@@ -92,7 +99,7 @@ class Life:
 
     @property
     def members(self) -> list[str]:
-        """Whose manager has joined."""
+        """The nodes whose manager has joined the cluster."""
         return [
             name
             for name, node in self.cluster.nodes.items()
@@ -100,10 +107,14 @@ class Life:
         ]
 
     def present(self) -> Agreed | None:
+        """Query a random member for the current settings."""
         return self.cluster.present(self.luck.choice(self.members)) if self.members else None
 
     def change(self, following: Agreed, *, troubled: bool = True) -> bool:
-        """An administrator's command on some node, with a fault on its way. Whether it was done."""
+        """Request new settings on some node, as an administrator would, and return whether they were applied.
+
+        If `with_fault` is set, a fault may be injected during the change.
+        """
         self._is_peace = False
         able = self._part_for(following) if troubled else []
         if troubled and not able:
@@ -116,7 +127,10 @@ class Life:
         return True
 
     def done(self, wanted: Agreed, agreed: Agreed) -> None:
-        """A client was told that its change, made from the settings of `wanted.epoch`, is done, and that these hold."""
+        """Record that a client's change, based on epoch `requested.epoch`, was acknowledged with the settings `agreed`.
+
+        Check that it does not undo a change that was acknowledged in between.
+        """
         self.note(agreed)
         for epoch in range(wanted.epoch + 1, agreed.epoch):
             if epoch in self.told and not self.told[epoch].says_the_same(agreed):
@@ -126,22 +140,23 @@ class Life:
                 )
 
     def note(self, agreed: Agreed) -> None:
-        """A client was told that these hold."""
+        """Record that a client was told that these settings are in force, and check that their epoch is unique."""
         known = self.told.setdefault(agreed.epoch, agreed)
         if not known.says_the_same(agreed):
             raise Violation("two-settings", f"two clients were told of different settings of epoch {agreed.epoch}")
 
     def _trouble(self) -> None:
-        """Something that fails while a change is made, or nothing."""
+        """Schedule a random fault during the change, or none."""
         if self.luck.random() < 0.4:
             self.world.after(self.luck.randint(0, FAULT_MS) * MILLISECOND, self._fail)
         elif self.luck.random() < 0.6:
             self._tear(self.world.now + FAULT_MS * MILLISECOND, self.luck.random() < 0.5)
 
     def _part_for(self, following: Agreed) -> list[str]:
-        """Splits the cluster, in half of the cases, if two sides could each take itself for the majority during this change.
+        """Split the cluster, in half of the cases, if two partitions could each consider itself the majority during
+        this change.
 
-        Returns the nodes that will hear of the change, or none if there is no split.
+        Return the nodes that will receive the change, or an empty list if there is no split.
         """
         present = self.cluster.agreed(first := min(self.members, key=id_of))
         sides = worst_sides(present, following, first) if present is not None else ()
@@ -153,12 +168,13 @@ class Life:
         return [name for name in self.members if name in side]
 
     def _tear(self, until: int, at_the_second: bool, seen: object = None) -> None:
-        """Splits the cluster at the worst moment: when some nodes have a step of the settings and the others have not.
+        """Split the cluster at the worst moment: when only some nodes have applied a step of the settings change.
 
-        `seen` are the configurations at the last look.
+        `at_second_step` selects the step that completes the change instead of the step that begins it.
+        `seen` holds the configuration counters of the previous poll.
         """
         if self._is_peace:
-            return  # it did not come to that
+            return  # the moment never came
         now = [
             (id(manager), manager.state.cib.configuration_changes)
             for node in self.cluster.nodes.values()
@@ -181,7 +197,7 @@ class Life:
             self.world.after(TEAR_NS, lambda: self._tear(until, at_the_second, now))
 
     def _fail(self) -> None:
-        """One fault, at a moment that nobody has chosen."""
+        """Inject one random fault at a random node."""
         if self._is_peace:
             return
         name = self.luck.choice(sorted(self.cluster.nodes))
@@ -208,7 +224,7 @@ class Life:
         PowerCut(node=name).inject(self.cluster)
 
     def lose_sight(self, name: str, *, alone: bool = False) -> None:
-        """The cluster falls into two sides."""
+        """Split the cluster into two partitions. With `alone`, the node `name` is the only one in its partition."""
         others = [other for other in self.cluster.nodes if other != name]
         self.luck.shuffle(others)
         self._part([name, *others[: 0 if alone else self.luck.randint(0, max(0, len(others) - 1))]])
@@ -218,20 +234,20 @@ class Life:
         Partition.around(self.cluster, [name for name in side if name in self.cluster.nodes]).inject(self.cluster)
 
     def stand_still(self, name: str, span_ms: tuple[int, int]) -> None:
-        """All of the cluster's processes of a node; what it serves goes on."""
+        """Suspend all cluster processes of a node. Its services keep running."""
         self.health.excuse(name)
         StopProcess(node=name, ns=self.luck.randint(*span_ms) * MILLISECOND).inject(self.cluster)
 
     def crowd(self, name: str) -> None:
-        """The line of a node is slow: what its manager has to say waits."""
+        """Slow down a node's link, so that its manager's messages queue up."""
         SlowLine(node=name, ns=self.luck.randint(500, 6_000) * MILLISECOND).inject(self.cluster)
 
     def break_power_switch(self) -> None:
-        """No node can be fenced, until all is mended."""
+        """Make all fencing fail until the faults are healed."""
         DeviceTrouble(fail=1.0).inject(self.cluster)
 
     def _heal(self) -> None:
-        """Mends everything after a while, and switches on what is off."""
+        """Heal all faults after a while, and power on the machines that are off."""
         self.world.run_until(self.world.now + self.luck.randint(0, 25) * SECOND)
         self._is_peace = True
         self.cluster.power_switch.fail = 0.0
@@ -244,8 +260,9 @@ class Life:
         self.world.after(60 * SECOND, self._switch_on)
 
     def _look_at_doubts(self) -> None:
-        """What has become of changes without an answer: the machine of a node that was added is started, that of one that is gone is
-        taken away."""
+        """Follow up on changes that got no reply: start the machine of an added node, and discard that of a removed
+        node.
+        """
         if not self.doubts or (agreed := self.truth()) is None:
             return
         names = {node.name for node in agreed.nodes}
@@ -256,7 +273,7 @@ class Life:
                 self.cluster.nodes.pop(name).power_off()
 
     def truth(self) -> Agreed | None:
-        """What holds, where nothing is under way."""
+        """Return the settings that are in force, or None if that is unknown or a change is in flight."""
         for name in self.members:
             manager, agreed = self.cluster.nodes[name].manager, self.cluster.agreed(name)
             if manager is not None and manager.situation.rights.write and agreed is not None and agreed.former is None:
@@ -275,12 +292,14 @@ class Life:
                 node.start_software()
 
     def _settle(self, what: str, longest_ns: int) -> None:
+        """Wait until the cluster has settled. Raises Violation on a timeout."""
         if not self.cluster.wait(lambda: not self._unsettled(), longest_ns):
             raise Violation("no-rest", f"{what}: {self._unsettled()}")
         self.doubts.clear()
         self.health.forgive()
 
     def _unsettled(self) -> str:
+        """Return why the cluster has not settled yet, or "" if it has."""
         self._look_at_doubts()
         if why := idle.busy(self.cluster) or idle.missing(self.cluster):
             return why
@@ -293,7 +312,9 @@ class Life:
         return ""
 
     def _watch(self) -> None:
-        """All the while: of two sides that have lost each other one has quorum, unless each of two nodes may go on alone."""
+        """Check periodically that at most one of two disjoint partitions has quorum, unless either of two nodes may run
+        alone.
+        """
         sides = [
             (manager, situation.view)
             for node in self.cluster.nodes.values()
@@ -310,8 +331,10 @@ class Life:
         self.world.after(LOOK_NS, self._watch)
 
     def _awaited(self, resource: str) -> str:
-        """What any member's status says that the cluster waits for, in the form of `quorate explain`. Besides, a service is down only where
-        nothing keeps the nodes apart, and `quorate explain` names the option."""
+        """Return what the cluster is waiting for according to any member's status, in the format of `quorate explain`.
+
+        Apart from that, a service is down only if fencing is disabled, and then `quorate explain` names that option.
+        """
         managers = [node.manager for node in self.cluster.nodes.values() if node.manager is not None]
         waiting = [each.code for manager in managers for each in manager.waiting_for.waiting(self.world.now)]
         if any(not manager.controller.options(manager.state).stonith_enabled for manager in managers):
@@ -319,7 +342,7 @@ class Life:
         return json.dumps({"waiting": waiting, "primitives": []})
 
     def _check(self) -> None:
-        """Checks the idle cluster: nothing that a client was told is undone, and the replicas are equal."""
+        """Check the idle cluster: no acknowledged change is undone, and the replicas are equal."""
         agreed = self.cluster.agreed(next(iter(self.cluster.nodes)))
         assert agreed is not None
         if self.told and max(self.told) > agreed.epoch:
@@ -332,19 +355,23 @@ class Life:
 
 
 def _shares_quorum(manager: Manager) -> bool:
-    """Whether both sides of a split may have quorum, by the settings that a manager knows."""
+    """Return whether both partitions of a split may have quorum, according to this manager's settings."""
     agreed = agreed_in(manager.state.cib)
     return (manager.electorate if agreed is None else electorate_of(agreed)).shares_quorum
 
 
 def _are_apart(here: View | None, there: View | None) -> bool:
-    """Whether the nodes with these two views know that they have lost each other, and everybody whom the other has."""
+    """Return whether two views have no node in common, which means that both partitions know of the split."""
     return here is not None and there is not None and set(here.nodes).isdisjoint(there.nodes)
 
 
 def worst_sides(present: Agreed, following: Agreed, first: str) -> Sequence[tuple[str, ...]]:
-    """Each set of nodes that has most of the next votes, while the others have most of the former ones. `first` gives the messages their
-    order, so whoever is with it hears of the change, and the others do not. A node that has not been here yet has no vote."""
+    """Return each set of nodes that has a majority of the new votes, while the other nodes have a majority of the old
+    votes.
+
+    Every set contains `first`. That node orders the messages, so its partition receives the change and the other does
+    not. A node that has never joined has no vote.
+    """
     former = {node.name: node.votes for node in present.nodes if node.name not in present.awaited}
     next_votes = {node.name: node.votes for node in following.nodes if node.name in former}
     others = sorted(set(former) - {first})

@@ -1,4 +1,8 @@
-"""What an administrator does in the life of a cluster. Each gives what it did, "" if nothing."""
+"""Scenarios of the lifecycle simulation: the tasks that an administrator performs on a cluster.
+
+Each scenario returns a summary of what it did, or "" if it did nothing. Its name on the command line is its function
+name with hyphens.
+"""
 
 from __future__ import annotations
 
@@ -17,24 +21,25 @@ from .run import NODES_MAX, Life
 
 Act = Callable[[Life], str]
 ACTS: dict[str, Act] = {}
-ENGINE_NS = 15 * SECOND  # by then all have changed their engine, or gone back
-STOP_NS = 15 * SECOND  # less than the longest stop that the cluster allows
+ENGINE_NS = 15 * SECOND  # by then all nodes have switched their engine, or rolled back
+STOP_NS = 15 * SECOND  # shorter than the longest stop that the cluster allows
 
 
 def act(run: Act) -> Act:
+    """Register a function as a scenario."""
     ACTS[run.__name__.replace("_", "-")] = run
     return run
 
 
 def added(agreed: Agreed, name: str) -> Agreed:
-    """The settings with one more node. Its id is the number in its name."""
+    """Return the settings with one more node. Its id is the number in its name."""
     made = node_added(agreed, name, [address(name)])
     nodes = [msgspec.structs.replace(node, id=id_of(name)) if node.name == name else node for node in made.nodes]
     return msgspec.structs.replace(made, nodes=tuple(sorted(nodes, key=lambda node: node.id)))
 
 
 def stop(life: Life, name: str) -> bool:
-    """The cluster software of a node, for good."""
+    """Stop the cluster software of a node, and wait until the other members see it offline. Return False on a timeout."""
     node = life.cluster.nodes[name]
     node.ask_to_stop()
     if not life.cluster.wait(lambda: node.departed, 60 * SECOND):
@@ -45,13 +50,14 @@ def stop(life: Life, name: str) -> bool:
 
 
 def _sees_no(life: Life, name: str, other: str) -> bool:
+    """Return whether the node `name` sees the node `other` as offline."""
     manager = life.cluster.nodes[name].manager
     return manager is not None and manager.situation.synced and other not in manager.situation.online
 
 
 @act
 def grow(life: Life) -> str:
-    """A node more, whose machine starts at once, or a while later."""
+    """Add a node. Its machine starts at once or a while later."""
     agreed = life.present()
     name = life.cluster.free_name()
     if agreed is None or len(agreed.nodes) >= NODES_MAX or not life.change(added(agreed, name)):
@@ -62,15 +68,15 @@ def grow(life: Life) -> str:
 
 
 def _in_doubt(life: Life, name: str) -> str:
-    """The command has not said yes. What came of it is seen later."""
+    """Record that the command did not confirm the change of this node. The outcome is looked up later."""
     life.doubts.add(name)
     return ""
 
 
 def _without(agreed: Agreed, name: str) -> Agreed | None:
-    """The settings without a node, or None if no command would remove it.
+    """Return the settings without a node, or None if a command would refuse to remove it.
 
-    For example, no other node has a vote, or Corosync wants equal votes of the two that are left.
+    For example, no other node has a vote, or Corosync requires equal votes for the two nodes that remain.
     """
     try:
         return node_removed(agreed, name)
@@ -80,6 +86,7 @@ def _without(agreed: Agreed, name: str) -> Agreed | None:
 
 @act
 def shrink(life: Life) -> str:
+    """Stop a node and remove it from the cluster."""
     agreed = life.present()
     if agreed is None or len(agreed.nodes) < 2:
         return ""
@@ -95,8 +102,9 @@ def shrink(life: Life) -> str:
 
 @act
 def remove_the_lost(life: Life) -> str:
-    """A node is cut off or stands still while it may serve, and somebody takes it out of the cluster at once. Perhaps it could not be
-    fenced."""
+    """Cut off or freeze a node that may be running services, and remove it from the cluster at once. Fencing may be
+    broken.
+    """
     agreed = life.present()
     if agreed is None or len(agreed.nodes) < 2:
         return ""
@@ -121,7 +129,7 @@ def remove_the_lost(life: Life) -> str:
 
 @act
 def replace(life: Life) -> str:
-    """A machine is broken, and a new one takes its name."""
+    """Replace a broken machine with a new one of the same name."""
     agreed = life.present()
     if agreed is None or len(agreed.nodes) < 2:
         return ""
@@ -135,6 +143,7 @@ def replace(life: Life) -> str:
 
 @act
 def times(life: Life) -> str:
+    """Change the token timeout."""
     agreed = life.present()
     token = life.luck.choice(("1000", "2000", "4000"))
     return f"token_ms {token}" if agreed is not None and life.change(options_set(agreed, {"token_ms": token})) else ""
@@ -142,12 +151,13 @@ def times(life: Life) -> str:
 
 @act
 def votes(life: Life) -> str:
+    """Change the votes of a node."""
     agreed = life.present()
     if agreed is None or len(agreed.nodes) < 3:
         return ""
     name, count = life.luck.choice(agreed.nodes).name, life.luck.choice(("0", "1", "2", "3"))
     wanted = {f"votes.{name}": count}
-    if life.luck.random() < 0.5:  # this node is to decide alone
+    if life.luck.random() < 0.5:  # give this node a majority by itself
         count = str(len(agreed.nodes))
         wanted = {f"votes.{node.name}": "1" for node in agreed.nodes} | {f"votes.{name}": count}
     try:
@@ -158,7 +168,7 @@ def votes(life: Life) -> str:
 
 
 def _other_engine(agreed: Agreed) -> Agreed | None:
-    """The settings with the other engine, or None if Corosync does not take them."""
+    """Return the settings with the other engine, or None if Corosync does not support them."""
     try:
         return engine_changed(agreed, "corosync" if agreed.engine == "heartbeat" else "heartbeat")
     except ChangeError:
@@ -167,7 +177,10 @@ def _other_engine(agreed: Agreed) -> Agreed | None:
 
 @act
 def engine(life: Life) -> str:
-    """All nodes change their engine. On a busy machine it starts late, perhaps too late, and so does the former one on the way back."""
+    """Switch the engine on all nodes.
+
+    On a busy machine the new engine starts late, perhaps too late. So does the old one during the rollback.
+    """
     if (agreed := life.present()) is None or (following := _other_engine(agreed)) is None:
         return ""
     troubled = life.luck.random() < 0.5
@@ -178,20 +191,22 @@ def engine(life: Life) -> str:
     is_calm = not troubled and back_s <= 4
     life.calm.expected = "all changed their engine" if is_calm else ""
     is_done = life.change(following, troubled=troubled)
-    life.world.run_until(life.world.now + 15 * SECOND)  # those that go back are there again
+    life.world.run_until(life.world.now + 15 * SECOND)  # by now the nodes that roll back have returned
     life.calm.expected = ""
     return f"all change to {following.engine}" if is_done else f"{following.engine} is tried"
 
 
 @act
 def engine_without_fencing(life: Life) -> str:
-    """While all change their engine, none starts where a service runs. Nobody can fence, so the others must wait until that node has
-    stopped what it runs, which takes long."""
+    """Switch the engine on all nodes with fencing disabled, while no engine starts on the node that runs a service.
+
+    The other nodes must wait until that node has stopped its resources, which takes a long time.
+    """
     owners, agreed = [name for name in life.cluster.owners("vip") if name in life.cluster.nodes], life.present()
     if agreed is None or len(life.members) < 2 or not owners or (following := _other_engine(agreed)) is None:
         return ""
     away = owners[0]
-    life.health.excuse(away)  # without an engine for so long it may have to end itself
+    life.health.excuse(away)  # it may have to self-fence after so long without an engine
     if not life.cluster.set_option(away, "stonith-enabled", "false"):
         return ""
     life.cluster.nodes[away].slow_engines = dict.fromkeys(("corosync", "heartbeat"), 90 * SECOND)
@@ -207,8 +222,11 @@ def engine_without_fencing(life: Life) -> str:
 
 @act
 def engine_and_power(life: Life) -> str:
-    """All change their engine. When the first has agreed with the others on that, one that has not loses its power, or all do a moment
-    later. It comes back with the former engine."""
+    """Cut the power in the middle of an engine switch.
+
+    As soon as one node has applied the switch, a node that has not applied it loses power. Sometimes all nodes lose
+    power a moment later. That node comes back with the old engine.
+    """
     agreed = life.present()
     if agreed is None or len(life.members) < 2 or (following := _other_engine(agreed)) is None:
         return ""
@@ -231,7 +249,7 @@ def engine_and_power(life: Life) -> str:
 
 
 def _on(life: Life, engine: str) -> list[str]:
-    """Who has applied that it is agreed on."""
+    """Return the nodes that have applied the settings with this engine."""
     return [
         name
         for name in life.cluster.nodes
@@ -241,7 +259,10 @@ def _on(life: Life, engine: str) -> list[str]:
 
 @act
 def two_at_once(life: Life) -> str:
-    """Two administrators, each from what holds, on two nodes. The line of the second may be slow, or the second thinks for a while."""
+    """Let two administrators change the same current settings on two nodes.
+
+    The second request is sent at once, over a slow link, or after a while.
+    """
     agreed = life.present()
     if agreed is None or len(life.members) < 2:
         return ""
@@ -269,7 +290,7 @@ def two_at_once(life: Life) -> str:
 
 @act
 def edited_somewhere(life: Life) -> str:
-    """A node is forgotten in one file, and all are started again."""
+    """Leave a node out of the quorate.toml of one other node, and restart all nodes."""
     agreed, names = life.present(), sorted(life.cluster.nodes)
     if agreed is None or len(names) < 2:
         return ""
@@ -290,7 +311,7 @@ def edited_somewhere(life: Life) -> str:
 
 @act
 def edited_everywhere(life: Life) -> str:
-    """The way of old: all files, then a start of all nodes."""
+    """Change a setting the traditional way: edit the file on every node, and restart every node."""
     agreed = life.present()
     if agreed is None:
         return ""

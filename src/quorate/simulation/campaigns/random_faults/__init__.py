@@ -1,1 +1,3 @@
-"""`quorate simulate` without a further option: clusters with real engines and simple services, under faults that a seed draws."""
+"""The default mode of `quorate simulate`: clusters with real engines and simple services, under random faults that a
+seed determines.
+"""

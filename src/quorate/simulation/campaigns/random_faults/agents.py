@@ -1,4 +1,4 @@
-"""The agents of a run with random faults: they only start, stop and monitor, and they fail or hang by chance."""
+"""The resource agents of a run with random faults. They only start, stop and monitor, and they fail or hang at random."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ class SimpleAgents(SimulatedAgents):
 
 
 class RandomRunner(SimulatedRunner):
-    """Runs actions with the chances of `AgentFaults`. A start is true from some moment within it, a stop at its end."""
+    """Runs actions with the fault probabilities of `AgentFaults`.
+
+    A start takes effect at a random moment during the action. A stop takes effect at its end.
+    """
 
     def run(self, effect: fx.RunAgent) -> None:
         around, faults = self._around, self._around.agent_faults
@@ -51,7 +54,7 @@ class RandomRunner(SimulatedRunner):
         around.world.after(min(duration, timeout), ends)
 
     def _result(self, effect: fx.RunAgent, fails: bool) -> int:
-        """Makes true what the action has done, and returns its exit code."""
+        """Apply the effect of a finished action to the machine, and return its exit code."""
         if effect.operation == "monitor":
             return 0 if effect.resource in self._machine.services else 7
         if effect.operation not in ("start", "promote", "stop"):
@@ -71,5 +74,5 @@ class RandomRunner(SimulatedRunner):
             self._around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
 
     def _cut_short(self, running: RunningAction) -> None:
-        """Kills an action. Its service stays as it is."""
+        """Kill an action. Its service stays as it is."""
         self._machine.agents.pop(running.key, None)

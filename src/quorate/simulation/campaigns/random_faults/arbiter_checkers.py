@@ -1,4 +1,8 @@
-"""The rules about arbiters and the rights that follow from them."""
+"""Check the rules about arbiters, and the permissions to run resources and to fence that follow from them.
+
+An arbiter is a third party that decides a split. It grants its vote to one partition for the time of a lease, objects
+to a failover, or postpones it.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from quorate.simulation.world import Violation
 from .checkers import OneOwner, is_whole_view
 from .plan import SeedPlan
 
-KEEP_SLACK_NS = 2 * SECOND  # rights are checked once a second
+KEEP_SLACK_NS = 2 * SECOND  # permissions are checked only once a second
 RACE_NS = 8 * SECOND
 
 
@@ -22,16 +26,17 @@ class ArbiterChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: OneOwner) -> None:
         self._cluster, self._plan, self._owners = cluster, plan, owners
-        self._keepless: dict[str, int] = {}  # node -> since when it has had no right to keep
-        self._shots: list[tuple[int, str, str]] = []  # when a device was told, by whom, at whom
-        self._against: dict[tuple[str, str], int] = {}  # (arbiter, node) -> since when it objects to it, or is silent
-        self._thinking: dict[str, int] = {}
+        self._keepless: dict[str, int] = {}  # node -> since when it may not run resources
+        self._shots: list[tuple[int, str, str]] = []  # fencing operations, as (time, fencing node, target)
+        # (arbiter, node) -> since when the arbiter objects or is silent
+        self._against: dict[tuple[str, str], int] = {}
+        self._thinking: dict[str, int] = {}  # node -> since when it awaits an arbiter's decision
         self._beside_since: dict[
             str, int
-        ] = {}  # node -> ns since when it has had quorum beside a greater side that has it
+        ] = {}  # node -> since when it has had quorum although a larger partition has it too
 
     def granted(self, arbiter: Arbiter, holder: str) -> None:
-        """While somebody gets the grant nobody on another side still counts it: not by any clock, not from any view."""
+        """Check that no node of another partition still counts the grant, whatever its clock and its view."""
         now = self._cluster.world.now
         mine = self._view_of(holder)
         for name, node in sorted(self._cluster.nodes.items()):
@@ -44,7 +49,7 @@ class ArbiterChecker(Observer):
                     raise Violation("two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it")
 
     def _has_slow_clock(self, name: str) -> bool:
-        """Return whether the node's clock stood still less than a lease ago. It then counts a grant that has expired."""
+        """Return whether the node's clock was stopped less than a lease ago. Such a node still counts an expired grant."""
         machine = self._cluster.nodes[name].machine
         lease_ms = max(
             (max(model.arbiter.lease_ms, model.longest_ms) for model in self._cluster.arbiters.voting), default=0
@@ -56,10 +61,10 @@ class ArbiterChecker(Observer):
         return manager.situation.view.id if manager is not None and manager.situation.view is not None else None
 
     def check_rights(self) -> None:
-        """Checks the rights of all nodes.
+        """Check the permissions of all nodes.
 
-        Of two nodes with an arbiter that votes, only one may have the right to fence the other. A node without the right to keep its
-        services must have stopped them in time, or be off.
+        Of two nodes with a voting arbiter, only one may have permission to fence the other. A node that may not run
+        resources must have stopped them in time, or be off.
         """
         cluster = self._cluster
         now = cluster.world.now
@@ -76,13 +81,16 @@ class ArbiterChecker(Observer):
 
     @property
     def is_contended(self) -> bool:
-        """Whether only one of two nodes may have the right to fence the other."""
+        """Whether only one of two nodes may have permission to fence the other."""
         defence = self._plan.defence
         return self._plan.size == 2 and (bool(self._cluster.arbiters.voting) or defence.tie_breaker)
 
     def _check_one_side(self, now: int) -> None:
-        """Two views that both have quorum: no node is beside the greater one for longer than it takes to notice that its own is
-        over. Counted for each node, since several that stood still may wake one after the other."""
+        """Check that a node does not keep quorum beside a larger quorate view for longer than it needs to notice the
+        change.
+
+        The time is counted per node, because several paused nodes may resume one after the other.
+        """
         views: dict[object, list[str]] = {}
         for name, node in sorted(self._cluster.nodes.items()):
             manager = node.manager
@@ -100,7 +108,7 @@ class ArbiterChecker(Observer):
                 )
 
     def _note_objections(self, now: int) -> None:
-        """What is really so, whatever the nodes believe."""
+        """Record which arbiters really object to which nodes, whatever the nodes believe."""
         for model in self._cluster.arbiters.models.values():
             for name in sorted(self._cluster.nodes) if model.arbiter.nature is Nature.VETO else ():
                 speaks = not model.is_down and name not in model.cut and model.slow_ns < 1_900 * MILLISECOND
@@ -110,6 +118,7 @@ class ArbiterChecker(Observer):
                     self._against.setdefault((model.arbiter.name, name), now)
 
     def _check_thinking(self, name: str, node: SimulatedNode, now: int) -> None:
+        """Check that a node does not wait for an arbiter's decision for longer than it is allowed to."""
         manager = node.manager
         if manager is None or not _acts(node, now) or not manager.situation.rights.deliberating:
             self._thinking.pop(name, None)
@@ -130,6 +139,7 @@ class ArbiterChecker(Observer):
         return facts.votes + judge.standing(node.now).granted >= node.manager.electorate.needed
 
     def _check_kept(self, name: str, node: SimulatedNode, now: int) -> None:
+        """Check that a node that lacks the votes stops its exclusive resources within its promised self-fencing time."""
         manager = node.manager
         exclusive = [each for each in sorted(node.machine.services) if each in self._owners.exclusive]
         if manager is None or not manager.promises.owed.off_ms or not _acts(node, now) or not exclusive:
@@ -146,37 +156,45 @@ class ArbiterChecker(Observer):
             )
 
     def self_fenced(self, node: str, cause: str) -> None:
-        """Excuse the fencing of a node that was reset. `ResetChecker` judges the reset itself."""
+        """Excuse the fencing of a node that was reset. `ResetChecker` checks the reset itself."""
         self._cluster.excuse(node)
 
     def reported(self, node: str, report: fx.Report) -> None:
-        """Forgets the shots when all nodes are in one view again: their contention is over."""
+        """Forget the fencing operations when all nodes are in one view again, because the fence race is over."""
         if is_whole_view(report, self._plan):
             self._shots.clear()
 
     def switches(self, by: str, target: str) -> None:
-        """A device is told: two nodes that shoot each other in one contention are a violation while an arbiter answers."""
+        """Check a fencing operation against the arbiters.
+
+        A node must not fence despite a lasting objection. Two nodes must not fence each other in one race while an
+        arbiter answers.
+        """
         now = self._cluster.world.now
         manager = self._cluster.nodes[by].manager
         view = manager.situation.view if manager is not None else None
-        is_whole = view is not None and len(view.members) == self._plan.size  # an objection counts once one is absent
+        # an objection counts only if a node is absent
+        is_whole = view is not None and len(view.members) == self._plan.size
         side = manager.situation.online if manager is not None else ()
-        self._note_objections(now)  # what an arbiter has against a node may have ended since the last look
+        self._note_objections(now)  # an objection may have ended since the last poll
         for arbiter, model in self._cluster.arbiters.models.items():
-            since = max(self._against.get((arbiter, name), now) for name in (by, *side))  # one that is clear is enough
+            # one node without an objection is enough
+            since = max(self._against.get((arbiter, name), now) for name in (by, *side))
             if not is_whole and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
                 raise Violation(
                     "fenced-despite-objection", f"{by} fences {target}, and {arbiter} has long been against its side"
                 )
         if not self.is_contended or (self._view_of(by) is not None and self._view_of(by) == self._view_of(target)):
-            return  # in one view a node is fenced for what it could not stop, and that may be true of both
+            return  # within one view, a node is fenced for a failed stop, which may happen to both
         for at, other, victim in self._shots:
             if (other, victim) == (target, by) and now - at < RACE_NS:
                 raise Violation("fenced-each-other", f"{by} and {target} fence each other")
         self._shots.append((now, by, target))
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        """A lost node is not fenced before the delay is over, and with a person to decide not before that has spoken."""
+        """Check that a lost node is not fenced before the failover delay is over or, with a manual arbiter, before the
+        operator has decided.
+        """
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         now = self._cluster.world.now
@@ -192,6 +210,6 @@ class ArbiterChecker(Observer):
 
 
 def _acts(node: SimulatedNode, now: int) -> bool:
-    """Whether the node's manager can do anything at this moment."""
+    """Return whether the node's manager is running and not suspended."""
     process = node.manager_process
     return node.machine.is_on and process.alive and process.stopped_until <= now and node.manager is not None

@@ -1,7 +1,10 @@
-"""The runs with random faults: how a seed becomes a plan, how the plan is played, and how many seeds are shared over processes.
+"""Run simulations with random faults: turn a seed into a plan, execute the plan, and distribute many seeds over
+processes.
 
-Each seed draws from a random subset of the faults (swarm). A run has three phases. The cluster forms and is configured. Faults happen at
-random. Then everything heals, and the cluster must converge within a bound.
+Each seed uses a random subset of the faults (swarm testing). A run has three phases. First the cluster forms and is
+configured. Then faults happen at random. Finally everything heals, and the cluster must converge within a time limit.
+
+A recipe is a named defence against split brain, such as fencing or an arbiter.
 """
 
 from __future__ import annotations
@@ -26,13 +29,13 @@ from .plan import RECIPES, Recipe, SeedOutcome, SeedPlan
 from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, strike
 
 SIZES = (2, 3, 5)
-ADAPTS = 0.05  # of the seeds have a token that adapts: they have more heartbeats, and take longer
+ADAPTS = 0.05  # the share of seeds with an adaptive token timeout; they send more heartbeats and take longer
 ENGINES = ("both", "heartbeat", "corosync", "views")
-Run = Callable[[int], SeedOutcome]  # of a seed
+Run = Callable[[int], SeedOutcome]  # runs one seed
 
 
 def engine_for(seed: int, engine: str) -> str:
-    """Every third seed of a campaign on both engines runs on Corosync's model."""
+    """Return the engine for a seed. With "both", every third seed runs on the model of Corosync."""
     return engine if engine != "both" else "heartbeat" if seed % 3 else "corosync"
 
 
@@ -44,16 +47,21 @@ def plan_for(
     engine: str = "both",
     recipes: Sequence[str] | None = None,
 ) -> SeedPlan:
-    """The plan of a seed: a function of the seed and the options alone. `recipes`: one of these in turn, or none of them
-    ever; None: drawn."""
+    """Return the plan of a seed. It depends only on the seed and the options.
+
+    If `recipes` has names, the seeds use them in turn. If it is empty, no recipe is used. If it is None, the recipe is
+    drawn at random.
+    """
     luck = random.Random(f"plan/{seed}")
     engine = engine_for(seed, engine)
     given, arbiters = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
     kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(GENERAL_FAULTS)
     if engine == "heartbeat":
         kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(GENERAL_FAULTS)
-    size = random.Random(f"size/{seed}").choice(tuple(sizes))  # by itself: a replay names the one size
-    density = luck.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0  # few kinds by themselves show what many hide
+    # drawn from its own stream, because a replay passes only this one size
+    size = random.Random(f"size/{seed}").choice(tuple(sizes))
+    # a few kinds alone expose bugs that many would mask
+    density = luck.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0
     subset = [kind for kind in kinds if luck.random() < density] or [luck.choice(tuple(kinds))]
     policies = ("stop", "stop", "stop", "freeze", "freeze", "demote", "ignore")
     policy = luck.choice(policies if size == 2 else (*policies, "suicide", "suicide"))
@@ -65,7 +73,7 @@ def plan_for(
     if recipe is not None and (recipe.arbiters or recipe.watchdog_wait_s):
         draw = random.Random(f"arbiters/{seed}")
         if len(arbiters) == len(given):
-            subset = []  # no others were asked for
+            subset = []  # only arbiter faults were requested
         subset += [kind for kind in arbiters if density == 1.0 or draw.random() < 0.5] or arbiters[:1]
     if recipe is not None:
         stonith, policy = recipe.stonith, policy if policy == "freeze" and recipe.stonith else "stop"
@@ -86,7 +94,7 @@ def plan_for(
 
 
 def _recipe_for(seed: int, size: int, engine: str) -> Recipe | None:
-    """Half of the clusters of two nodes have one of the named defences; drawn by itself, as the size is."""
+    """Draw a recipe for half of the clusters that can have one. Like the size, it comes from its own random stream."""
     luck = random.Random(f"recipe/{seed}")
     fitting = [recipe for recipe in RECIPES.values() if size in recipe.sizes]
     if engine != "heartbeat" or not fitting or luck.random() < 0.5:
@@ -115,7 +123,9 @@ def run_seed(
 
 
 def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
-    """The first seed that catches a planted bug, or None. Faults are those that concern it."""
+    """Return the outcome of the first seed that catches a mutant, or None. Only faults that concern the mutant are
+    used.
+    """
     kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].is_of_promises
     engine = "views" if is_self_fencing else "heartbeat"
     run = functools.partial(
@@ -131,7 +141,7 @@ PEACE_NS = 240 * SECOND
 
 
 def play(cluster: PlannedCluster) -> SeedOutcome:
-    """The whole seed; a violation is an outcome, not an exception."""
+    """Run all phases of a seed. A violation is returned in the outcome, not raised."""
     try:
         cluster.form()
         (self_fencing.play_rounds if cluster.plan.rounds else _trouble)(cluster)
@@ -147,6 +157,7 @@ def play(cluster: PlannedCluster) -> SeedOutcome:
 
 
 def _trouble(cluster: PlannedCluster) -> None:
+    """Run the fault phase: inject the plan's faults, in order or at random, mixed with configuration changes."""
     cluster.in_trouble = True
     end = cluster.world.now + cluster.plan.trouble_ns
     for kind in cluster.plan.kinds if cluster.plan.in_order else ():
@@ -168,8 +179,10 @@ def _trouble(cluster: PlannedCluster) -> None:
 
 
 def _peace(cluster: PlannedCluster) -> None:
-    """Everything heals: the wires, the devices, the agents; an operator switches on what is off and cleans up
-    failures."""
+    """Heal the network, the devices and the agents, and wait until the cluster converges.
+
+    An operator powers on the machines that are off, and cleans up failures.
+    """
     cluster.world.note("peace", "everything heals")
     cluster.network.heal()
     if cluster.plan.engine == "views":
@@ -223,7 +236,8 @@ def _clean_up(cluster: PlannedCluster) -> None:
         cluster.world.after(40 * SECOND, lambda: _clean_up(cluster))
 
 
-# How far a long run is, on standard error: in place on a terminal, else a line a minute, so that a log shows it too.
+# A long run shows its progress on standard error: in place on a terminal, otherwise as one line a minute, which suits a
+# log.
 
 
 ON_TERMINAL_NS = SECOND // 2
@@ -235,7 +249,9 @@ def _now() -> int:
 
 
 class Progress:
-    """`what` is counted, up to `total`. The first line comes after one pause, so short runs tell nothing."""
+    """A progress display that counts `unit` up to `total`. The first line appears after one interval, so short runs
+    print nothing.
+    """
 
     def __init__(self, total: int, what: str, clock: Callable[[], int] = _now) -> None:
         self._total = total
@@ -245,14 +261,14 @@ class Progress:
         self._told_at = clock()
 
     def step(self, found: str = "") -> None:
-        """One more is done; `found`: what there is to say of all so far."""
+        """Count one more finished item. `summary` describes the results so far."""
         self._done += 1
         now, is_terminal = self._clock(), sys.stderr.isatty()
         if now - self._told_at < (ON_TERMINAL_NS if is_terminal else IN_LOG_NS):
             return
         self._told_at = now
         line = f"{self._done} of {self._total} {self._what}{', ' if found else ''}{found}"
-        if is_terminal:  # over the former one, so not as text
+        if is_terminal:  # overwrite the previous line; this needs the binary stream
             sys.stderr.buffer.write(f"\r{line}".encode())
             sys.stderr.flush()
         else:

@@ -1,4 +1,6 @@
-"""The rules that must hold all through a run with random faults. docs/simulation.md lists their codes."""
+"""Checkers for the invariants that must hold throughout a run with random faults. docs/simulation.md lists their
+violation codes.
+"""
 
 from __future__ import annotations
 
@@ -16,20 +18,24 @@ from quorate.simulation.world import Violation
 
 from .plan import SeedPlan
 
-PLAIN_CUTS = frozenset({"partition"})  # both notice at the same time, and nothing else is slow or broken
-VETO_KNOWN_NS = 3 * SECOND  # by then votequorum's callbacks have come and a view that knows of them has begun
+PLAIN_CUTS = frozenset({"partition"})  # both partitions notice at once, and nothing else is slow or broken
+# by then votequorum's callbacks have arrived, and a view that reflects them has begun
+VETO_KNOWN_NS = 3 * SECOND
 
 
 def is_whole_view(report: fx.Report, plan: SeedPlan) -> bool:
-    """Whether a node reports a new view that has all nodes."""
+    """Return whether the report announces a new view with all nodes."""
     return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.size
 
 
 class OneOwner(Observer):
-    """Checks that each `exclusive` instance is active on one machine. A machine about which a fence device has lied does not count.
+    """Checks that each `exclusive` instance is active on at most one machine.
 
-    Nothing can reset a paused machine whose watchdog does not run. It may share a service until its feeder's next turn, or for its
-    promised time if its clock stood still too (rule 9 of docs/decisions/0500-self-fencing-promises.md).
+    A machine that a fence device has falsely reported as off does not count.
+
+    Nothing can reset a paused machine whose watchdog is paused too. It may share a service until its feeder (the
+    process that feeds the watchdog) runs again, or for its promised self-fencing time if its clock was stopped as well
+    (rule 9 of docs/decisions/0500-self-fencing-promises.md).
     """
 
     def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
@@ -80,7 +86,9 @@ class OneOwner(Observer):
 
 
 class SoundLog(Observer):
-    """Checks that no node refuses an entry of the log, and that an action runs only when its entry is committed."""
+    """Checks that no node refuses an entry of the replicated log, and that an action runs only after its entry is
+    committed.
+    """
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
@@ -95,7 +103,9 @@ class SoundLog(Observer):
             self._check_committed(node, effect)
 
     def _check_committed(self, node: str, effect: fx.RunAgent) -> None:
-        """What runs is known to a majority, or to everybody in the view. Members that died or resynchronise are not asked."""
+        """Check that an action is known to a majority, or to all nodes in the view. Dead and resynchronising members
+        are skipped.
+        """
         manager = self._cluster.nodes[node].manager
         assert manager is not None and manager.replication is not None
         wanted = (node, effect.resource, effect.operation)
@@ -120,9 +130,10 @@ class SoundLog(Observer):
 
 
 class WaitForAll(Observer):
-    """Checks `wait_for_all` on two nodes: a node that has not seen its peer since its start neither starts a service nor fences.
+    """Checks `wait_for_all` on two nodes: a node that has not seen its peer since its start neither starts a service
+    nor fences.
 
-    A person's word that the peer is off counts as having seen it.
+    An operator's confirmation that the peer is off counts as having seen it.
     """
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
@@ -145,12 +156,14 @@ class WaitForAll(Observer):
 
 
 class FencingChecker(Observer):
-    """Checks that each fencing has a cause, a right and a trustworthy device, and that two nodes do not shoot each other."""
+    """Checks that each fencing has a cause, permission and a trustworthy device, and that two nodes do not fence each
+    other.
+    """
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
         self._last_trouble: dict[str, int] = {}
-        self._shots: dict[str, tuple[int, str]] = {}  # whose power was cut last: when, by whom
+        self._shots: dict[str, tuple[int, str]] = {}  # target -> time and node of its latest fencing
 
     def troubled(self, nodes: Collection[str]) -> None:
         self._last_trouble.update(dict.fromkeys(nodes, self._cluster.world.now))
@@ -161,7 +174,9 @@ class FencingChecker(Observer):
         self._check_trust(by, target, effect.device)
 
     def _check_boot(self, by: str, target: str, key: str) -> None:
-        """What was owed of one boot is not done to the next, once that is known to who does it."""
+        """Check that a request against one boot is not executed on the next boot, once the fencing node knows of that
+        boot.
+        """
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         fence = manager.state.fences.get(key.split(":")[1])
@@ -170,7 +185,9 @@ class FencingChecker(Observer):
             raise Violation("shot-for-a-former-boot", f"{by} fences {target} for what {fence.request.boot_id} owed")
 
     def _check_trust(self, by: str, target: str, device: str) -> None:
-        """A device that has declared a node off in vain does not decide over a node that cannot contradict."""
+        """Check that a device that once falsely reported a node off is not trusted for a node that is not online to
+        contradict it.
+        """
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         lied = liars(manager.state).get(device)
@@ -180,9 +197,10 @@ class FencingChecker(Observer):
             )
 
     def takes_power(self, by: str, target: str, ordered: int) -> None:
-        """Checks that one of two nodes is left when they lose each other and nothing else.
+        """Check that one of two nodes survives if a network split is the only fault.
 
-        With the policy ignore, more than two may fall apart into sides of which each holds the rest for heavier.
+        With no-quorum-policy=ignore, more than two nodes may split into partitions that each consider the rest to be
+        heavier.
         """
         when, shooter = self._shots.get(by, (-1, ""))
         self._shots[target] = (self._cluster.world.now, by)
@@ -192,7 +210,7 @@ class FencingChecker(Observer):
         self.troubled((target,))
 
     def _check_cause(self, by: str, target: str) -> None:
-        """Nothing is fenced that has had no trouble, and nothing without a recorded cause."""
+        """Check that a node is fenced only if it was affected by a fault, and only with a recorded cause."""
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         view, engine = manager.situation.view, self._cluster.engine

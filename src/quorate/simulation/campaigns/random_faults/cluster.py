@@ -1,4 +1,6 @@
-"""The cluster of one seed with random faults: made from a `SeedPlan`, with its checkers, an unreliable power switch and a client."""
+"""The cluster of one run with random faults. It is built from a `SeedPlan`, and has checkers, an unreliable fence
+device and a client.
+"""
 
 from __future__ import annotations
 
@@ -34,11 +36,12 @@ FORM_NS = 40 * SECOND
 OPEN_FENCING = "at rest, and still owed: the fencing of"
 STEP_NS = SECOND
 ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
-_OPTION_IDS = {"stonith-enabled": "o-stonith", "no-quorum-policy": "o-policy"}  # as in the configurations of `plan`
+# the ids that the configurations in `plan` use
+_OPTION_IDS = {"stonith-enabled": "o-stonith", "no-quorum-policy": "o-policy"}
 
 
 class _Tally(Observer):
-    """Writes the trace of a run, and counts its starts and fencings."""
+    """Writes the trace of a run, and counts its starts and fencing operations."""
 
     def __init__(self, world: World, outcome: SeedOutcome) -> None:
         self._note, self._outcome = world.note, outcome
@@ -62,7 +65,9 @@ class _Tally(Observer):
 
 
 class PlannedCluster(SimulatedCluster):
-    """The cluster of a plan. Its disks are empty, and `form` loads its configuration. `luck` draws its faults."""
+    """The cluster that a plan describes. Its disks start empty, and `form` loads its configuration. `rng` draws its
+    faults.
+    """
 
     def __init__(
         self, seed: int, plan: SeedPlan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager
@@ -94,15 +99,16 @@ class PlannedCluster(SimulatedCluster):
             self._resets,
             self._serving_node,
             PromiseChecker(self),
-        ]  # they judge a reset before it is excused
-        self._orders = 0  # that fence devices have yet to carry out, whether or not somebody still waits for them
+        ]  # these must check a reset before another observer excuses it
+        self._orders = 0  # requests that fence devices have yet to execute, even if no node waits for them
         self.acknowledged: set[str] = set()
         self.forced: set[str] = set()  # acknowledged, and written without quorum
-        self.by_few: set[str] = set()  # acknowledged by those who were left when the others were certainly down
+        # acknowledged by the remaining minority while the other nodes were known to be down
+        self.by_few: set[str] = set()
         self.in_trouble = False
-        self.lies = 0
+        self.lies = 0  # how often a fence device has falsely reported success
         self.is_device_dead = plan.defence.is_device_dead
-        self.scripts = 0  # how many scenarios of `--self-fencing` are under way
+        self.scripts = 0  # the number of `--self-fencing` scenarios in progress
 
     def _first_configuration(self) -> SimulatedConfiguration:
         plan, names, wait_s = self.plan, list(self.nodes), self.plan.defence.watchdog_wait_s
@@ -120,7 +126,8 @@ class PlannedCluster(SimulatedCluster):
         )
 
     def between(self, low: int, high: int) -> int:
-        return self._luck.randint(low, high)  # with the draw of the base class, every seed would give another run
+        # drawing as the base class does would change the run of every seed
+        return self._luck.randint(low, high)
 
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
         return RandomRunner(node, self)
@@ -129,7 +136,7 @@ class PlannedCluster(SimulatedCluster):
         return ""
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
-        """Runs a fence agent. A device that hangs acts all the same in half of the cases, after its timeout."""
+        """Run a fence agent. In half of the cases, a device that hangs still acts after its timeout."""
         action, device = effect.action, self.power_switch
         target = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
         hangs = self.chance(device.hang)
@@ -170,7 +177,7 @@ class PlannedCluster(SimulatedCluster):
             self.world.after(8 * SECOND, node.boot)
 
     def ask_change(self, node: str, forced: bool = False) -> None:
-        """Sets one more cluster option through this node; every fourth time by a patch set, as the shell does."""
+        """Set one more cluster option through this node. Every fourth request uses a patch set, as the shell does."""
         serial, request = self.new_request("request")
         option = f"client-{serial}"
         pair = f'<nvpair id="{option}" name="{option}" value="1"/>'
@@ -191,7 +198,7 @@ class PlannedCluster(SimulatedCluster):
         self._write(node, change, option)
 
     def _write(self, node: str, change: protocol.CibChange, name: str) -> None:
-        """Asks for a change, and remembers it under `name` when it is acknowledged."""
+        """Request a change, and record it under `name` when it is acknowledged."""
 
         def answered(answer: protocol.Answer) -> None:
             if _is_done(answer):
@@ -203,7 +210,7 @@ class PlannedCluster(SimulatedCluster):
         self.ask(node, change, answered)
 
     def _is_minority(self, node: str) -> bool:
-        """Whether the members that hold the state beside this node have no majority of the votes."""
+        """Return whether the members that are synchronised with this node lack a majority of the votes."""
         manager = self.nodes[node].manager
         if manager is None or manager.replication is None:
             return False
@@ -227,7 +234,7 @@ class PlannedCluster(SimulatedCluster):
         self._modify(node, "managed", "resources", xml)
 
     def change_settings(self, node: str, following: Agreed) -> None:
-        """Ask for other settings through `node`."""
+        """Request new cluster settings through `node`."""
         serial, request = self.new_request("settings")
         self.ask(node, SettingsChange(serial=serial, request=request, next=following, force=False))
 
@@ -245,12 +252,12 @@ class PlannedCluster(SimulatedCluster):
         self.ask(node, change)
 
     def set_attribute(self, node: str, name: str, value: str | None, target: str) -> None:
-        """Sets a transient attribute of the node `target` through `node`."""
+        """Set a transient attribute of the node `target` through `node`."""
         serial, request = self.new_request("attribute")
         self.ask(node, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=target))
 
     def confirm_off(self, node: str, target: str) -> None:
-        """Gives the operator's word on `node` that `target` is off."""
+        """Confirm through `node`, as an operator, that `target` is off."""
 
         def answered(answer: protocol.Answer) -> None:
             if self.plan.size == 2 and _is_done(answer):
@@ -260,22 +267,22 @@ class PlannedCluster(SimulatedCluster):
         self.ask(node, protocol.FenceConfirmed(serial=serial, request=request, target=target), answered)
 
     def say_takeover(self, node: str, target: str, word: str) -> None:
-        """Gives a person's word about the takeover of a lost node, through `node`."""
+        """Submit an operator's decision about the failover from the lost node `target`, through `node`."""
         self.arbiters.words.add(target)
         serial, request = self.new_request("word")
         self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, word=word))
 
     def clean_up(self, node: str) -> None:
-        """Cleans up all failures through `node`."""
+        """Clean up all failures through `node`."""
         serial, request = self.new_request("cleanup")
         self.ask(node, protocol.ClearHistory(serial=serial, request=request))
 
     def set_standby(self, node: str, name: str, value: str) -> None:
-        """Puts the node `name` into standby or takes it back, through `node`."""
+        """Put the node `name` into standby or bring it back, through `node`."""
         self._set_of_node(node, name, "standby", value)
 
     def set_maintenance(self, node: str, name: str, value: str) -> None:
-        """Begins or ends the maintenance of the node `name`, through `node`."""
+        """Begin or end the maintenance of the node `name`, through `node`."""
         self._set_of_node(node, name, "maintenance", value)
 
     def _set_of_node(self, node: str, name: str, attribute: str, value: str) -> None:
@@ -287,7 +294,7 @@ class PlannedCluster(SimulatedCluster):
         self._modify(node, attribute, "nodes", xml)
 
     def configure(self) -> None:
-        """Loads the configuration through the first node that may write, again and again until it is acknowledged."""
+        """Load the configuration through the first node that may write, and retry until it is acknowledged."""
         if "configured" in self.acknowledged:
             return
         able = [
@@ -318,7 +325,7 @@ class PlannedCluster(SimulatedCluster):
         self.world.after(SECOND, self._watch)
 
     def form(self) -> None:
-        """All nodes start, and the cluster gets its configuration."""
+        """Start all nodes, load the configuration, and wait until the cluster has settled."""
         self.world.after(SECOND, self._watch)
         for i, node in enumerate(self.nodes.values()):
             self.world.after(self.luck.randint(0, 1500) * MILLISECOND + i, node.boot)
@@ -335,7 +342,7 @@ class PlannedCluster(SimulatedCluster):
                 raise Violation("open-fencing" if why.startswith(OPEN_FENCING) else "no-convergence", f"{what}: {why}")
 
     def unsettled(self) -> str:
-        """Why the cluster is not at rest yet; "" when it is."""
+        """Return why the cluster has not settled yet, or "" if it has."""
         managers = {}
         for name, node in self.nodes.items():
             manager = node.manager
@@ -371,6 +378,7 @@ class PlannedCluster(SimulatedCluster):
         return ""
 
     def check_at_rest(self) -> None:
+        """Check the idle cluster: the replicas are equal, no acknowledged write is lost, and attributes propagate."""
         digests = {name: node.manager.state.digest() for name, node in self.nodes.items() if node.manager is not None}
         if len(set(digests.values())) != 1:
             raise Violation("replicas-differ", f"at rest the replicas differ: {digests}")
@@ -381,7 +389,7 @@ class PlannedCluster(SimulatedCluster):
             self._check_attributes()
 
     def _check_kept(self, some: Manager) -> None:
-        # two sides that were told of each other's death both went on: no log can keep both their histories
+        # After a false fencing report both partitions continue, and no log can keep both histories.
         judged = self.plan.keeps_writes and not self.lies
         forks = [fork for node in self.nodes.values() for fork in node.machine.disk.forks.values()]
         for option in sorted(self.acknowledged - {"configured"}) if judged else ():
@@ -395,7 +403,7 @@ class PlannedCluster(SimulatedCluster):
                 raise Violation("fork-dropped", f"the forced change {option} is neither in force nor kept anywhere")
 
     def _check_attributes(self) -> None:
-        """Checks that an attribute that a client sets on one node is read on all."""
+        """Check that an attribute that a client sets on one node can be read on all nodes."""
         names = sorted(self.nodes)
         for i, name in enumerate(names):
             self.set_attribute(names[i - 1], f"probe-{name}", str(i + 1), name)
@@ -411,7 +419,7 @@ class PlannedCluster(SimulatedCluster):
 
 
 def _file(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
-    """The settings that the quorate.toml of every node has."""
+    """Return the settings in the quorate.toml of every node."""
     defence = plan.defence
     quorum = Quorum(
         two_node=plan.two_node,
@@ -464,7 +472,7 @@ def _is_done(answer: protocol.Answer) -> bool:
 
 
 def _patch_set(present: Cib, xml: bytes) -> bytes:
-    """The patch set that merges `xml` into the configuration that a node shows."""
+    """Return the patch set that merges `xml` into a node's current CIB."""
     wanted = present.copy()
     apply(wanted, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
     wanted.version = present.version

@@ -1,4 +1,7 @@
-"""`quorate simulate`: what it can be told, and what it prints."""
+"""The command `quorate simulate`: its options, the dispatch to the kinds of runs, and its output.
+
+A mutant is a deliberate bug that the simulator must catch. A recipe is a named defence against split brain.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +29,17 @@ GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
 
 
 class Chosen(msgspec.Struct, frozen=True, kw_only=True):
-    """What to run, checked. `seeds`: None for as many as the kind of campaign has by itself."""
+    """The validated options of the command."""
 
-    seeds: int | None
-    first: int
+    seeds: int | None  # the number of seeds; None: the default for this kind of run
+    first: int  # the first seed
     sizes: tuple[int, ...]
     kinds: tuple[str, ...]
     recipes: tuple[str, ...]
     engine: str
     mutant: str
     jobs: int
-    lines: int
+    lines: int  # the number of trace lines to print for a violation
     is_self_fencing: bool = False
 
     @property
@@ -45,7 +48,7 @@ class Chosen(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def again(self) -> str:
-        """The options that a replay must have, too."""
+        """The command-line options that a replay needs too."""
         told = {
             "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds),
             "recipes": ",".join(self.recipes),
@@ -127,7 +130,9 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Chosen:
-    """Ends with a sentence where nothing could be run, or not what was meant."""
+    """Validate the options. Exit with an error message if they would run nothing, or something other than what was
+    meant.
+    """
     is_self_fencing = options.self_fencing or (options.mutant in MUTANTS and MUTANTS[options.mutant].is_of_promises)
     faults, defences = (self_fencing.KINDS, SELF_FENCING_RECIPES) if is_self_fencing else (ALL_FAULTS, RECIPES)
     if options.self_fencing and (options.pairs or options.who_serves):
@@ -168,7 +173,7 @@ def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Cho
 
 
 def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
-    """Narrows the sizes and engines to those that all the named defences can have."""
+    """Narrow the sizes and engines to those that all the named defences support."""
     if chosen.is_self_fencing and not self_fencing.fitting_recipes(chosen.sizes, chosen.recipes):
         parser.error(
             f"--nodes {','.join(map(str, chosen.sizes))}: no chosen defence of --self-fencing has so many nodes"
@@ -185,7 +190,7 @@ def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
 
 
 def _as_hunted(chosen: Chosen) -> Chosen:
-    """The options under which a planted bug is hunted, so that the seed that has caught it shows it again."""
+    """Return the options with which a mutant is searched for, so that a replay of the seed that caught it fails again."""
     planted = MUTANTS[chosen.mutant]
     kinds = planted.kinds or GENERAL_FAULTS
     engine = "views" if planted.is_of_promises else "heartbeat"
@@ -224,7 +229,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def tell(outcome: SeedOutcome, lines: int, chosen: str) -> None:
-    """Prints a violation with its trace. `chosen` are the options of the campaign that a replay must have, too."""
+    """Print a violation with its trace. `replay_options` are the options of the campaign that a replay needs too."""
     plan = outcome.plan
     token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
     print(
@@ -249,7 +254,7 @@ def _replay(run: Run, seed: int, chosen: Chosen) -> int:
 
 
 def _mutants(names: Sequence[str], chosen: Chosen) -> int:
-    """Each planted bug in turn, of whole clusters and of the group layer, in one report."""
+    """Search for each of these mutants, of whole clusters and of the group layer, and print one report."""
     escaped, seeds = [], chosen.numbers
     for name in names:
         began = time.monotonic()
@@ -274,6 +279,7 @@ def _mutants(names: Sequence[str], chosen: Chosen) -> int:
 
 
 def _campaign(run: Run, chosen: Chosen) -> int:
+    """Run all seeds, print the violations and a summary, and return the exit status."""
     began, seeds = time.monotonic(), chosen.numbers
     faults: Counter[str] = Counter()
     engines: Counter[str] = Counter()
@@ -283,7 +289,8 @@ def _campaign(run: Run, chosen: Chosen) -> int:
     bad: list[SeedOutcome] = []
     progress = Progress(len(seeds), "seeds")
     for outcome in outcomes(run, seeds, chosen.jobs, share=1):
-        faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})  # those that never came, too
+        # also list the kinds that never occurred
+        faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})
         engines[outcome.plan.engine] += 1
         sizes.add(outcome.plan.size)
         virtual += int(outcome.virtual_s)

@@ -1,6 +1,7 @@
-"""Planted bugs: what the simulator must catch, or it proves nothing.
+"""Mutants (deliberate bugs) of the cluster core. The simulator must catch each one, or its passing runs prove nothing.
 
-Each mutant replaces a function of the core for the time of a run. The core itself has no hooks for them.
+A mutant patches functions of the core for the duration of a run, so the core needs no hooks for it. The decorator
+describes the bug and says which runs expose it. The mutant's name is its function name with hyphens.
 """
 
 from __future__ import annotations
@@ -27,15 +28,14 @@ from quorate.model.engine import group
 
 
 class Mutant(msgspec.Struct, frozen=True, kw_only=True):
-    """`plant` returns the patches. `sizes`, `kinds` (of faults) and `recipes` (of defences, in turn; else none of them): where
-    it shows soon, if not everywhere. `is_of_promises`: it is hunted in the runs of `--self-fencing`."""
+    """A deliberate bug, with hints on the runs that expose it quickly. Without hints, any run may expose it."""
 
-    text: str
-    plant: Callable[[], list[Any]]
-    sizes: tuple[int, ...] = ()
-    kinds: tuple[str, ...] = ()
-    recipes: tuple[str, ...] = ()
-    is_of_promises: bool = False
+    text: str  # the description of the bug
+    plant: Callable[[], list[Any]]  # returns the patches
+    sizes: tuple[int, ...] = ()  # cluster sizes
+    kinds: tuple[str, ...] = ()  # kinds of faults
+    recipes: tuple[str, ...] = ()  # split-brain defences to use in turn; empty: none of them
+    is_of_promises: bool = False  # it is searched for in the runs of `--self-fencing`
 
 
 MUTANTS: dict[str, Mutant] = {}
@@ -44,6 +44,8 @@ MUTANTS: dict[str, Mutant] = {}
 def mutant(
     text: str, sizes: tuple[int, ...] = (), kinds: str = "", recipes: str = "", *, is_of_promises: bool = False
 ) -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
+    """Return a decorator that registers a mutant. `kinds` and `recipes` are separated by spaces."""
+
     def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
         MUTANTS[plant.__name__.replace("_", "-")] = Mutant(
             text=text,
@@ -60,6 +62,7 @@ def mutant(
 
 @contextlib.contextmanager
 def planted(name: str) -> Iterator[None]:
+    """Apply the patches of the named mutant for the duration of a `with` block."""
     with contextlib.ExitStack() as stack:
         for patch in MUTANTS[name].plant():
             stack.enter_context(patch)
@@ -283,10 +286,10 @@ def engine_not_awaited() -> list[Any]:
 
 @mutant("what the members of the former view acknowledged counts in the next one", kinds="upheaval")
 def stale_view_accepted() -> list[Any]:
-    """The bug needs more than a late message.
+    """Carry the acknowledgements of the old view over into the new one.
 
-    Each sender's messages keep their order, so those of a former view come before its hello, and nothing is heard from a member before its
-    hello.
+    A late message alone cannot cause this bug. Each sender's messages keep their order, so those of an old view arrive
+    before its hello, and nothing is accepted from a member before its hello.
     """
     original = log.Replication._abandon_view
 

@@ -1,4 +1,10 @@
-"""Planted bugs of arbitration: each rule about arbiters, leases, postponing and lapse, broken in one way."""
+"""Mutants (deliberate bugs) of arbitration. Each breaks one rule about arbiters, leases, postponed failover or lease
+expiry.
+
+An arbiter is a third party that decides a split: it either grants its vote to one partition for the time of a lease, or
+vetoes a failover. Each function returns the patches of one mutant. Its decorator describes the bug, and names the
+faults (`kinds`) and the split-brain defences (`recipes`) that expose it. See `mutants`.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +21,8 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
 
 from .mutants import mutant
 
-_VOTING = "lock lock-held disk"
-_VETOING = "reference lock-reference"
+_VOTING = "lock lock-held disk"  # defences in which an arbiter votes
+_VETOING = "reference lock-reference"  # defences in which an arbiter may veto
 
 
 @mutant(
@@ -108,6 +114,7 @@ def silence_is_consent() -> list[Any]:
 
 @mutant("the moment of thought has no end", kinds="parted-with-arbiter partition arbiter-down", recipes=_VOTING)
 def thinks_for_ever() -> list[Any]:
+    """Never end the grace period in which a node waits for an arbiter's decision."""
     original = Arbitration.standing
 
     def standing(self: Any, now: int, *leaving: Any) -> Any:

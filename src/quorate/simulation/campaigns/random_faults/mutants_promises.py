@@ -1,4 +1,10 @@
-"""Mutants of the self-fencing promises: each removes one part of a rule of docs/decisions/0500-self-fencing-promises.md."""
+"""Mutants (deliberate bugs) of the self-fencing promises. Each removes one part of a rule of
+docs/decisions/0500-self-fencing-promises.md.
+
+A promise is a node's guarantee that it resets itself within a stated time unless it is renewed by heartbeats or by an
+arbiter's grant. The feeder is the process that feeds the watchdog and so enforces the promise. See `mutants` for the
+decorator.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +27,7 @@ from quorate.model.promises import FeederTerms, Promise, Renewals
 from . import mutants
 
 mutant = functools.partial(mutants.mutant, is_of_promises=True)
-_NO_DEVICE = "lock-lapse majority-lapse"
+_NO_DEVICE = "lock-lapse majority-lapse"  # the defences that rely on self-fencing and have no fence device
 
 
 @mutant("rule 1: the watchdog is fed although no renewal comes", kinds="slow-stop", recipes=_NO_DEVICE)

@@ -1,8 +1,9 @@
-"""Two nodes, exhaustively: every single fault and every ordered pair of faults, over every named defence.
+"""Test two nodes exhaustively: every single fault and every ordered pair of faults, with every named split-brain
+defence (recipe).
 
-Decided here: which faults, and when the second strikes: while the first still works. How long each lasts and whom it hits is
-drawn from the run's own name, so that a run is the same whatever else is run. Everything else is a run like any other, with its
-checks and its peace at the end.
+This module decides which faults occur. The second one is injected while the first is still active. The duration and the
+target of each fault are drawn from the name of the run, so a run does not depend on which others are selected.
+Otherwise it is an ordinary run, with the usual checks and the healing phase at the end.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ PAIR_FAULTS = (
 )
 ARBITER_PAIR_FAULTS = ("arbiter-down", "arbiter-restart", "arbiter-slow", "arbiter-cut")
 TROUBLE_S = 30
-Script = tuple[str, tuple[str, ...]]  # a recipe, and one fault or two
+Script = tuple[str, tuple[str, ...]]  # a recipe, and one or two faults
 
 
 def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[Script]:
-    """Every single fault of these kinds, then every ordered pair, for each defence of two nodes."""
+    """Yield every single fault of these kinds, then every ordered pair, for each defence of two nodes."""
     for name, recipe in RECIPES.items():
         if 2 not in recipe.sizes or (recipes and name not in recipes):
             continue
@@ -69,7 +70,7 @@ def run_script(script: Script) -> SeedOutcome:
 
 
 def in_turn(work: Sequence[Script]) -> list[Script]:
-    """One of each defence, then the next of each: a part of the runs tries them all."""
+    """Order the runs round-robin by defence, so that even a part of them covers all defences."""
     by_recipe: dict[str, list[Script]] = {}
     for script in work:
         by_recipe.setdefault(script[0], []).append(script)
@@ -80,8 +81,10 @@ def in_turn(work: Sequence[Script]) -> list[Script]:
 def run_pairs(
     recipes: Sequence[str], kinds: Sequence[str], jobs: int, lines: int, first: int = 1, count: int | None = None
 ) -> int:
-    """All of them, or `count` from the run number `first`. Tells each violation at once, with its trace, and in the end how each
-    defence did."""
+    """Execute all runs, or `count` runs from the number `first`, and return the exit status.
+
+    Each violation is printed at once, with its trace. A summary per defence follows at the end.
+    """
     everything = in_turn(list(scripts(recipes, kinds)))
     work = everything[first - 1 :][:count]
     if not work:

@@ -1,7 +1,9 @@
-"""The plan of one run with random faults, the configuration that its cluster is given, and its outcome.
+"""The plan of one run with random faults, the configuration that its cluster gets, and its outcome.
 
-A plan can name a recipe: the quorate.toml and the fencing of one defence against split brain, or of several. Random seeds draw from the
-recipes, and `pairs` plays every single fault and every ordered pair of faults over each of them on two nodes.
+A plan can name a recipe: the quorate.toml settings and the fencing of one or more defences against split brain. Random
+seeds draw from the recipes, and `pairs` runs every single fault and every ordered pair of faults with each recipe on
+two nodes. An arbiter is a third party that decides a split. A recipe whose name ends in "-lapse" has no fence device
+and relies on self-fencing.
 """
 
 from __future__ import annotations
@@ -17,37 +19,36 @@ WATCHDOG_MS = 15_000
 
 
 class Recipe(msgspec.Struct, frozen=True, kw_only=True):
-    """A named defence against split brain.
-
-    `stonith`: fencing is on, by a power switch, or with `watchdog_wait_s` (stonith-watchdog-timeout) by the watchdogs alone. `watchdog`:
-    every node has one. `is_device_dead`: the power switch fails until the faults are over. `text`: for the page.
-    """
+    """A named defence against split brain."""
 
     name: str
-    text: str
+    text: str  # the description for the documentation
     arbiters: tuple[Arbiter, ...] = ()
     two_node: bool = False
     wait_for_all: bool = False
-    stonith: bool = True
-    watchdog: bool = False
-    watchdog_wait_s: int = 0
-    is_device_dead: bool = False
+    stonith: bool = True  # fencing is enabled: by a fence device, or by the watchdogs alone
+    watchdog: bool = False  # every node has a watchdog
+    watchdog_wait_s: int = 0  # stonith-watchdog-timeout; if it is set, the watchdogs alone fence
+    is_device_dead: bool = False  # the fence device fails until the fault phase is over
     tie_breaker: bool = False
-    last_man_standing_ms: int = -1
-    sizes: tuple[int, ...] = (2,)
+    last_man_standing_ms: int = -1  # negative: last_man_standing is off
+    sizes: tuple[int, ...] = (2,)  # the cluster sizes to which it applies
 
     @property
     def votes(self) -> bool:
+        """Whether one of the arbiters has a vote."""
         return any(arbiter.nature is Nature.VOTE for arbiter in self.arbiters)
 
     @property
     def is_exclusive(self) -> bool:
-        """Two owners are excluded: by power, or by a right that one side at a time has and that lapses."""
+        """Whether two owners of a service are ruled out, by fencing or by an expiring permission that only one
+        partition holds.
+        """
         return self.stonith or self.self_fences
 
     @property
     def self_fences(self) -> bool:
-        """Whether the nodes have a feeder, and only one partition can have quorum."""
+        """Whether the nodes run a watchdog feeder, and only one partition can have quorum."""
         return (self.watchdog or self.votes) and not self.two_node
 
 
@@ -184,21 +185,21 @@ SELF_FENCING_RECIPES: dict[str, Recipe] = {  # those of `--self-fencing`
 
 
 class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """What one seed does. `kinds`: the fault kinds that it draws from (swarm: a random subset of all)."""
+    """The plan of one seed's run."""
 
     size: int
-    trouble_ns: int
-    kinds: tuple[str, ...]
+    trouble_ns: int  # the length of the fault phase
+    kinds: tuple[str, ...]  # the fault kinds that it draws from: a random subset of all (swarm testing)
     two_node: bool
-    policy: str
+    policy: str  # no-quorum-policy
     token_ms: int = 1000
     token_min_ms: int = 0  # 0: the token does not adapt
     engine: str = "heartbeat"  # "views": the fast model of the heartbeat engine
     stonith: bool = True
-    recipe: str = ""  # of `recipes`; empty: as the rest says
-    in_order: bool = False  # `kinds` once each, as they stand, the next while the one before works
-    rounds: int = 0  # of `--self-fencing`: how many of `kinds` happen; 0: the plan is not of that campaign
-    failover_time: str = ""  # the option; "": it is not set, as in an upgraded cluster
+    recipe: str = ""  # the name of a recipe; empty: the other fields describe the defence
+    in_order: bool = False  # inject each of `kinds` once, in order, while the previous one is still active
+    rounds: int = 0  # for `--self-fencing`: how many of `kinds` happen; 0 in other runs
+    failover_time: str = ""  # the option failover-time; "": not set, as in an upgraded cluster
 
     @property
     def defence(self) -> Recipe:
@@ -208,36 +209,39 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def changes_options(self) -> bool:
-        """Whether `stonith` and `policy` may hold at the beginning only."""
+        """Whether the run may change `stonith` and `policy`, so that they are only the initial values."""
         return self.rounds > 0 and self.defence.self_fences
 
     @property
     def is_exclusive(self) -> bool:
-        """Whether two owners of a service are excluded.
+        """Whether two owners of a service are ruled out.
 
-        Without fencing this needs a right that one side at a time has, and that ends by itself.
+        Without fencing, this needs a permission that only one partition holds at a time, and that expires by itself.
         """
         lapses = bool(self.recipe) and self.defence.is_exclusive and self.policy != "ignore"
         return self.stonith or lapses
 
     @property
     def needs_majority(self) -> bool:
-        """Whether only a majority may fence. Of two nodes one may, and with the policy ignore each side may."""
+        """Whether only a majority may fence. With two nodes a single node may, and with the policy "ignore" every
+        partition may.
+        """
         defence = self.defence
         fewer = defence.votes or defence.tie_breaker or defence.last_man_standing_ms >= 0
         return not self.two_node and self.policy != "ignore" and not fewer
 
     @property
     def keeps_writes(self) -> bool:
-        """Whether no acknowledged change may be lost.
+        """Whether every acknowledged change must survive.
 
-        With the policy ignore, or two nodes without fencing, both sides of a cut write, and one history loses.
+        With the policy "ignore", or on two nodes without fencing, both partitions of a split write, and one history is
+        discarded.
         """
         return self.policy != "ignore" and (self.stonith or not (self.two_node or self.recipe))
 
 
 class SeedOutcome(msgspec.Struct):
-    """What came of one run."""
+    """The result of one run."""
 
     seed: int
     plan: SeedPlan
@@ -253,15 +257,11 @@ class SeedOutcome(msgspec.Struct):
 
 
 class SimulatedConfiguration(msgspec.Struct, frozen=True, kw_only=True):
-    """A configuration, and what is expected of it.
+    """A configuration, and the state that it should lead to."""
 
-    `xml`: the configuration section. `exclusive`: instances that may be active on one node only. `wanted`: how many nodes each instance is
-    active on when everything is well.
-    """
-
-    xml: bytes
-    exclusive: frozenset[str]
-    wanted: dict[str, int]
+    xml: bytes  # the configuration section of the CIB
+    exclusive: frozenset[str]  # instances that may be active on one node only
+    wanted: dict[str, int]  # the number of nodes on which each instance is active in a healthy cluster
 
 
 def _primitive(name: str, interval_s: int) -> str:
@@ -289,8 +289,11 @@ def simulated_configuration(
     accepted: bool = False,
     watchdog_wait_s: int = 0,
 ) -> SimulatedConfiguration:
-    """A random small configuration, with one fence device that can fence every node, or with `watchdog_wait_s` none.
-    `accepted`: two nodes may run without any defence."""
+    """Return a small random configuration.
+
+    It has one fence device that can fence every node, or none if `watchdog_wait_s` is set. `accepted` allows two nodes
+    to run without any defence.
+    """
     exclusive: set[str] = set()
     wanted: dict[str, int] = {}
     parts = [] if watchdog_wait_s else [_power(names)]
@@ -321,7 +324,7 @@ def simulated_configuration(
 def one_service(
     names: list[str], *, stonith: bool, policy: str = "stop", watchdog_wait_s: int = 0, failover_time: str = ""
 ) -> SimulatedConfiguration:
-    """Return a configuration with a single service. It has the fence device, unless the watchdogs are one."""
+    """Return a configuration with a single service. It has a fence device, unless the watchdogs do the fencing."""
     parts = [*([] if watchdog_wait_s else [_power(names)]), _primitive("service1", 10)]
     xml = _document(names, parts, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
     return SimulatedConfiguration(xml=xml, exclusive=frozenset({"service1"}), wanted={"service1": 1})

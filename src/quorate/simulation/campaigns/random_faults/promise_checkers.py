@@ -1,4 +1,8 @@
-"""The rules about self-fencing: a promise is kept, and no node is reset or fenced that should have been left alone."""
+"""Check the rules about self-fencing: promises are kept, and no node is reset or fenced without need.
+
+A promise is a node's guarantee that it resets itself within a stated time unless it is renewed by heartbeats or by an
+arbiter's grant. The feeder is the process that feeds the watchdog and so enforces the promise.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,11 @@ from quorate.simulation.world import Violation
 
 from .plan import SeedPlan
 
-RENEWAL_NS = 3 * SECOND  # a node that is in touch with a majority for so long has been renewed in this time
-FEEDING_NS = (
-    SECOND  # the watchdog strikes up to one turn of the feeder early, and the feeder hears of a stop one turn late
-)
-CALM_NS = 10 * SECOND  # by then a grant that is always held has followed the service
-RETRIES_NS = 2 * SECOND  # the serving node survives a new fence device that refuses for so long (docs/fencing.md)
+RENEWAL_NS = 3 * SECOND  # a node that is in contact with a majority for this long has been renewed meanwhile
+FEEDING_NS = SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
+CALM_NS = 10 * SECOND  # by then a permanently held grant has moved to the node with the service
+# the serving node survives if a new fence device refuses for this long (docs/fencing.md)
+RETRIES_NS = 2 * SECOND
 
 
 def _is_awake(node: SimulatedNode, now: int) -> bool:
@@ -37,11 +40,13 @@ def _is_same_view(node: SimulatedNode, other: SimulatedNode) -> bool:
 
 
 class PromiseChecker(Observer):
-    """Checks that a node owes what it has stated, and starts nothing without the watchdog that it has promised."""
+    """Checks that a node is bound by the promise that it has stated, and starts nothing without the watchdog that it
+    has promised.
+    """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._tables: dict[str, PromiseTable] = {}  # what is on each node's disk
+        self._tables: dict[str, PromiseTable] = {}  # the table on each node's disk
 
     def stored_promises(self, node: str) -> None:
         tables = self._tables
@@ -65,23 +70,28 @@ class PromiseChecker(Observer):
 
 
 class ResetChecker(Observer):
-    """Checks that a node self-fences only if it may run a service and was not renewed in time.
+    """Checks that a node self-fences only if it may be running a service and was not renewed in time.
 
-    It must self-fence if its services were failed over during a pause, and it meets the new owner. Call `poll` once a second."""
+    A node must self-fence if its services failed over while it was paused, and it then meets the new owner. Call `poll`
+    once a second.
+    """
 
     def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
         self._cluster, self._exclusive = cluster, exclusive
         self._started: dict[str, set[str]] = {
             name: set() for name in cluster.nodes
-        }  # not stopped since; membership only
+        }  # resources that were started and not stopped since; used for membership tests only
         self._busy_at = dict.fromkeys(
             cluster.nodes, 0
-        )  # when a node last ran a service, or could not know that it ran none
+        )  # when each node last ran a service, or could not know that it ran none
         self._in_touch_since: dict[str, int] = {}
-        self._renewed_after: dict[str, int] = {}  # each node's last renewal was not before this time
-        self._paused_at: dict[str, int] = {}  # when a node's feeder last stopped while its watchdog ran on
-        self._has_overslept: set[str] = set()  # paused in this boot while no watchdog ran; membership only
-        self._overtaken: dict[str, str] = {}  # such a node -> the node that has started one of its services meanwhile
+        self._renewed_after: dict[str, int] = {}  # a lower bound on the time of each node's last renewal
+        # when each node's feeder last stopped while its watchdog kept running
+        self._paused_at: dict[str, int] = {}
+        # nodes that were paused in this boot without a running watchdog; membership tests only
+        self._has_overslept: set[str] = set()
+        # such a node -> the node that has started one of its services meanwhile
+        self._overtaken: dict[str, str] = {}
 
     def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.operation == "start":
@@ -150,7 +160,9 @@ class ResetChecker(Observer):
             )
 
     def _is_in_touch(self, node: SimulatedNode, now: int) -> bool:
-        """Return whether the members that answer this node, and the arbiters that grant to one of them, have a majority."""
+        """Return whether the members that answer this node, plus the arbiters that grant to one of them, have a
+        majority.
+        """
         cluster, manager = self._cluster, node.manager
         if manager is None or not _is_awake(node, now) or now - cluster.network.last_fault_at < SECOND:
             return False
@@ -183,7 +195,7 @@ class ResetChecker(Observer):
     def self_fenced(self, node: str, cause: str) -> None:
         reset, now = self._cluster.nodes[node], self._cluster.world.now
         if reset.is_paused or reset.gave_up or reset.departed or reset.feeder.state is None:
-            return  # nobody feeds the watchdog
+            return  # nothing feeds the watchdog
         promise = reset.feeder.state.report.enforced
         is_idle = not self._started[node] and not reset.machine.agents and now - self._busy_at[node] > FEEDING_NS
         if is_idle and not promise.resets_when_idle:
@@ -192,7 +204,8 @@ class ResetChecker(Observer):
         if renewed_after is None:
             return
         earliest = renewed_after + promise.off_ms * MILLISECOND
-        if (paused_at := self._paused_at.get(node, 0)) > renewed_after:  # the feeder may have missed its last turns
+        # the feeder may have missed its last cycles
+        if (paused_at := self._paused_at.get(node, 0)) > renewed_after:
             earliest = min(earliest, paused_at + reset.feeder.state.report.reset_ms * MILLISECOND)
         if now < earliest - FEEDING_NS:
             raise Violation(
@@ -207,19 +220,23 @@ class ResetChecker(Observer):
 
 
 class _Survivor(msgspec.Struct, frozen=True):
+    """The node that must survive a cut, with the services that it ran at that moment."""
+
     node: str
     services: frozenset[str]
 
 
 class ServingNodeChecker(Observer):
-    """Checks that the serving node of a pair survives a cut of the heartbeats, if nothing else is wrong. Call `poll` once a second."""
+    """Checks that the serving node of a pair survives a loss of heartbeats if nothing else is wrong. Call `poll` once a
+    second.
+    """
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, unsettled: Callable[[], str]) -> None:
         self._cluster, self._unsettled = cluster, unsettled
         self._is_promised = plan.size == 2 and not plan.defence.tie_breaker and plan.engine != "corosync"
         self._survivor: _Survivor | None = None
         self._disturbed_at = 0
-        self._first_attempt_at: int | None = None  # of a fencing since the cut
+        self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
         self._is_device_new = True
 
     def came_to_life(self, node: str, resource: str) -> None:
@@ -234,7 +251,7 @@ class ServingNodeChecker(Observer):
         self._disturbed_at = now
 
     def _serving_at_cut(self, now: int) -> _Survivor | None:
-        """Return the one node that serves, if a healthy cluster at rest was cut in this instant."""
+        """Return the one node that serves, if a healthy and idle cluster was split at this instant."""
         cluster = self._cluster
         first, second = cluster.nodes.values()
         ways = ((first.id, second.id), (second.id, first.id))
@@ -270,7 +287,10 @@ class ServingNodeChecker(Observer):
             self._survivor = None
 
     def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        """Without an arbiter, the serving node wins the race only if the fence device works before its retries end."""
+        """Drop the expectation if the fence device is too unreliable.
+
+        Without an arbiter, the serving node wins the fence race only if the device works before its retries end.
+        """
         device, now = self._cluster.power_switch, self._cluster.world.now
         if self._first_attempt_at is None:
             self._first_attempt_at = now

@@ -1,6 +1,7 @@
-"""What a run with random faults draws from: the faults of the table, and scenarios.
+"""Everything that a run with random faults can inject: the faults of the table `FAULTS`, and scenarios.
 
-A scenario is a short script of faults and commands, for a situation that chance alone would almost never bring about.
+A scenario is a short script of faults and commands. It creates a situation that would almost never arise by chance.
+Each returns a description of what it did, or "" if it could do nothing.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from .cluster import PlannedCluster
 
 
 def leave(cluster: PlannedCluster, luck: random.Random) -> str:
-    """An administrator stops the cluster on a node, and starts it again later."""
+    """Stop the cluster software on a node as an administrator does, and start it again later."""
     name = running_node(cluster, luck)
     if name is None or cluster.nodes[name].manager is None:
         return ""
@@ -41,8 +42,10 @@ def leave(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def upgrade(cluster: PlannedCluster, luck: random.Random) -> str:
-    """The cluster's software on a node is stopped and started again while its services run on in maintenance. Sometimes the
-    administrator ends the maintenance before the software runs."""
+    """Restart a node's cluster software while its services keep running in maintenance mode.
+
+    Sometimes the administrator ends the maintenance before the software is running again.
+    """
     name = running_node(cluster, luck)
     if name is None or cluster.nodes[name].manager is None:
         return ""
@@ -72,7 +75,7 @@ def upgrade(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def standby(cluster: PlannedCluster, luck: random.Random) -> str:
-    """No fault but work: an administrator empties a node, and takes it back."""
+    """Put a node into standby and bring it back. This is ordinary work, not a fault."""
     name = running_node(cluster, luck)
     if name is None:
         return ""
@@ -83,7 +86,9 @@ def standby(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def cold_start_parted(cluster: PlannedCluster, luck: random.Random) -> str:
-    """All machines lose power, and boot while no wire works: each finds itself alone, knowing nothing of the others."""
+    """Cut the power of all machines and boot them without a network, so that each is alone and knows nothing of the
+    others.
+    """
     Blackout(off_ns=tuple(luck.randint(500, 6_000) * MILLISECOND for _ in cluster.nodes)).inject(cluster)
     duration = luck.randint(15, 45) * SECOND
     Partition.of_all(cluster, duration).inject(cluster)
@@ -91,8 +96,10 @@ def cold_start_parted(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def restart_in_action(cluster: PlannedCluster, luck: random.Random) -> str:
-    """Starts take seconds; a service is moved; where it starts the manager is killed, and the administrator empties that
-    node. What the former manager began must not end as a second owner."""
+    """Kill a manager during a slow start, and put its node into standby.
+
+    The start is caused by moving a service. An action of the killed manager must not produce a second owner.
+    """
     owners = [
         (name, resource) for name, node in sorted(cluster.nodes.items()) for resource in sorted(node.machine.services)
     ]
@@ -131,7 +138,9 @@ def restart_in_action(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def upheaval(cluster: PlannedCluster, luck: random.Random) -> str:
-    """Writes all the time on slow disks; in their midst the view changes; in the next writes all machines lose power."""
+    """Write continuously to slow disks, change the view in between, and cut the power of all machines during later
+    writes.
+    """
     names = sorted(cluster.nodes)
     SlowDisk.draw(cluster, luck).inject(cluster)
     cluster.excuse()
@@ -163,7 +172,7 @@ def upheaval(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def stuck_manager(cluster: PlannedCluster, luck: random.Random) -> str:
-    """A manager that stands still and cannot be killed (it waits for a device): the engine reports it absent."""
+    """Hang a manager so that it cannot be killed, as if it waited for a device. The engine reports it as absent."""
     name = running_node(cluster, luck)
     if name is None or not cluster.nodes[name].manager_process.alive:
         return ""
@@ -173,7 +182,7 @@ def stuck_manager(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def attributes(cluster: PlannedCluster, luck: random.Random) -> str:
-    """No fault but work: an agent sets an attribute of a node."""
+    """Set a node attribute as an agent does. This is ordinary work, not a fault."""
     by, name = luck.choice(sorted(cluster.nodes)), luck.choice(sorted(cluster.nodes))
     value = luck.choice(("1", "2", "++", "+=5", None))
     cluster.set_attribute(by, f"attribute-{luck.randint(1, 3)}", value, name)
@@ -181,7 +190,7 @@ def attributes(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def forced_write(cluster: PlannedCluster, luck: random.Random) -> str:
-    """The operator writes without quorum: a fork by name, which may lose but not vanish."""
+    """Force a write without quorum. This is a deliberate fork, which may lose a merge but must be kept somewhere."""
     name = running_node(cluster, luck)
     if name is None or cluster.nodes[name].manager is None:
         return ""
@@ -190,7 +199,7 @@ def forced_write(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def confirm(cluster: PlannedCluster, luck: random.Random) -> str:
-    """The fence device is broken: the operator pulls a machine's plug, and tells the cluster so."""
+    """Break the fence device, then unplug a machine and confirm to the cluster that it is off, as an operator does."""
     name = running_node(cluster, luck)
     if name is None:
         return ""
@@ -216,8 +225,11 @@ def confirm(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def parted_with_arbiter(cluster: PlannedCluster, luck: random.Random) -> str:
-    """The wires are cut, and a moment later an arbiter is out of reach for one side, that which has its grant if there is
-    one: its lease must end before the other begins."""
+    """Split the cluster, and a moment later cut one partition off from an arbiter.
+
+    If a partition holds the arbiter's grant, that one is cut off. Its lease must end before the other partition's lease
+    begins.
+    """
     arbiter = some_arbiter(cluster, luck)
     if arbiter is None:
         return ""
@@ -239,7 +251,7 @@ def parted_with_arbiter(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def parted_and_stuck(cluster: PlannedCluster, luck: random.Random) -> str:
-    """The wires are cut, and for most of that time nothing can be stopped or started anywhere."""
+    """Split the cluster, and make all starts and stops fail for most of that time."""
     duration = luck.randint(70, 90) * SECOND
     Partition.of_all(cluster, duration).inject(cluster)
     cluster.agent_faults.fail = 1.0
@@ -252,8 +264,10 @@ def parted_and_stuck(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def cut_off(cluster: PlannedCluster, luck: random.Random) -> str:
-    """A node that serves, if there is one, loses every wire for longer than the others wait for its end, and its manager is
-    killed soon after."""
+    """Isolate a node, preferably a serving one, for longer than the others wait for it to self-fence.
+
+    In most cases its manager is killed soon afterwards.
+    """
     names = sorted(cluster.nodes)
     serving = [name for name in names if cluster.nodes[name].machine.services]
     name = luck.choice(serving or names)
@@ -265,7 +279,7 @@ def cut_off(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 def takeover_word(cluster: PlannedCluster, luck: random.Random) -> str:
-    """An operator says now or no, through some node, about another."""
+    """Send an operator's decision ("now" or "no") about a postponed failover from one node, through another node."""
     if not any(arbiter.nature is Nature.POSTPONE for arbiter in cluster.plan.defence.arbiters):
         return ""
     by, target = luck.sample(sorted(cluster.nodes), 2)
@@ -275,8 +289,9 @@ def takeover_word(cluster: PlannedCluster, luck: random.Random) -> str:
 
 
 class Trouble(msgspec.Struct, frozen=True):
-    """A fault of the table, or a scenario. `strike` lets it happen and says what it did, or returns "" if it could do nothing."""
+    """A fault of the table, or a scenario."""
 
+    # injects it and returns a description, or "" if it could do nothing
     strike: Callable[[PlannedCluster, random.Random], str]
     needs: Needs = Needs.NOTHING
 
@@ -314,7 +329,7 @@ TROUBLES = _OF_THE_TABLE | _SCENARIOS
 
 
 def strike(cluster: PlannedCluster, kind: str) -> None:
-    """Let a trouble of this kind happen, and count it if it did."""
+    """Inject a fault or scenario of this kind, and count it if it happened."""
     told = TROUBLES[kind].strike(cluster, cluster.luck)
     if told:
         cluster.outcome.faults[kind] += 1
@@ -330,4 +345,4 @@ GENERAL_FAULTS, COROSYNC_FAULTS, ARBITER_FAULTS = (
     _needing(Needs.COROSYNC),
     _needing(Needs.ARBITER),
 )
-ALL_FAULTS = (*GENERAL_FAULTS, *COROSYNC_FAULTS, *ARBITER_FAULTS)  # what `--faults` takes
+ALL_FAULTS = (*GENERAL_FAULTS, *COROSYNC_FAULTS, *ARBITER_FAULTS)  # the values that `--faults` accepts

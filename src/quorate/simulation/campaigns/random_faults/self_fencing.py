@@ -1,7 +1,11 @@
-"""The runs of `quorate simulate --self-fencing`: failover by a lost node's promise, under faults that last longer than the waits.
+"""The runs of `quorate simulate --self-fencing`: failover that relies on a lost node's promise, under faults that
+outlast the waits.
 
-A run has one service and a few rounds. Each round begins a script or an ordinary fault, often while the one before still goes on. A script
-is a generator that yields how long it waits. The rules are in docs/decisions/0500-self-fencing-promises.md.
+A promise is a node's guarantee that it resets itself within a stated time when it loses quorum. An arbiter is a third
+party that grants its vote to one partition. The rules are in docs/decisions/0500-self-fencing-promises.md.
+
+A run has one service and a few rounds. Each round starts a script or an ordinary fault, often while the previous one is
+still active. A script is a generator that yields the times to wait, in nanoseconds.
 """
 
 from __future__ import annotations
@@ -32,18 +36,20 @@ from .plan import SELF_FENCING_RECIPES, Recipe, SeedPlan, location
 from .scenarios import strike
 
 SERVICE = "service1"
-ENGINE_WEIGHTS = {"views": 95, "heartbeat": 3, "corosync": 2}  # a seed with packets costs about four times as much
-LEASE_NS = 9 * SECOND  # until an arbiter grants to another node
+# a seed that simulates packets costs about four times as much
+ENGINE_WEIGHTS = {"views": 95, "heartbeat": 3, "corosync": 2}
+LEASE_NS = 9 * SECOND  # the time until an arbiter grants to another node
 Steps = Iterator[int]
 Script = Callable[[PlannedCluster, random.Random], Steps]
 
 
 def _ms(rng: random.Random, low: int, high: int) -> int:
+    """Return a random duration of `low` to `high` milliseconds, in nanoseconds."""
     return rng.randint(low, high) * MILLISECOND
 
 
 def _failover_ns(cluster: PlannedCluster) -> int:
-    """Return how long a failover takes at most, by the promises that the nodes owe now."""
+    """Return the longest time that a failover can take, given the promises that currently bind the nodes."""
     promised_ms = (node.manager.promises.owed.off_ms for node in cluster.nodes.values() if node.manager is not None)
     lease_ns = LEASE_NS if cluster.arbiters.voting else 0
     return max([7_000, *promised_ms]) * MILLISECOND + 2 * cluster.plan.token_ms * MILLISECOND + lease_ns + 3 * SECOND
@@ -63,7 +69,7 @@ def _inject(cluster: PlannedCluster, fault: Fault) -> None:
 
 
 def _cut_from_arbiters(cluster: PlannedCluster, *nodes: str) -> None:
-    """Let exactly these nodes not reach the arbiters."""
+    """Cut exactly these nodes off from the arbiters."""
     if cluster.arbiters.models:
         cluster.world.note("fault", f"{' '.join(nodes) or 'no node'} is cut from the arbiters")
         cluster.excuse()
@@ -83,6 +89,7 @@ def _heal(cluster: PlannedCluster) -> None:
 
 
 def _half_with(cluster: PlannedCluster, rng: random.Random, node: str) -> list[str]:
+    """Return a random half of the nodes that includes `node`."""
     return [node, *rng.sample([name for name in sorted(cluster.nodes) if name != node], len(cluster.nodes) // 2 - 1)]
 
 
@@ -90,7 +97,7 @@ def _reboot(cluster: PlannedCluster, rng: random.Random, node: str) -> None:
     _inject(cluster, PowerCut(node=node, ns=_ms(rng, 500, 3_000)))
 
 
-# name -> the value under which a node promises less, and the one under which it promises more
+# option -> (values under which a node promises less, values under which it promises more)
 _OPTIONS = {
     "maintenance-mode": (("true",), ("false",)),
     "maintenance": (("true",), ("false",)),
@@ -102,9 +109,9 @@ _OPTIONS = {
 
 
 def _set(cluster: PlannedCluster, by: str, name: str, value: str, target: str) -> None:
-    """Change an option through the node `by`. `target` is the node whose maintenance is meant."""
+    """Change an option through the node `by`. `target` is the node to which "maintenance" applies."""
     if not cluster.plan.changes_options and name in ("stonith-enabled", "no-quorum-policy"):
-        return  # only the fence device keeps these nodes apart
+        return  # only the fence device protects this cluster from split brain
     if name == "stonith-enabled" and cluster.plan.defence.watchdog_wait_s:
         value = "false" if value == "true" else "true"
     cluster.world.note("admin", f"{name}={value} through {by}{f', for {target}' if name == 'maintenance' else ''}")
@@ -124,7 +131,7 @@ def _draw_option(rng: random.Random) -> tuple[str, str, str]:
 
 
 def restore_options(cluster: PlannedCluster, by: str) -> None:
-    """End all maintenance, and take back the options under which the service may not be started."""
+    """End all maintenance, and reset the options that may keep the service from starting."""
     cluster.set_option(by, "maintenance-mode", "false")
     cluster.set_managed(by, SERVICE, "true")
     cluster.set_option(by, "no-quorum-policy", cluster.plan.policy)
@@ -134,7 +141,9 @@ def restore_options(cluster: PlannedCluster, by: str) -> None:
 
 
 def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The serving node is cut off for up to several waits: alone, with half of the nodes, in one direction, or from one node only."""
+    """Cut off the serving node for up to several failover times: alone, with half of the nodes, or in one direction
+    from some nodes.
+    """
     node, shape = _serving(cluster, rng), rng.random()
     others = [name for name in sorted(cluster.nodes) if name != node]
     if shape < 0.4:
@@ -149,7 +158,7 @@ def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def calm_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """After a calm time only the heartbeats are cut, and the fence device may refuse for a moment."""
+    """After a calm period, cut only the heartbeats. The fence device may refuse for a moment."""
     yield 11 * SECOND
     if rng.random() < 0.5:
         _inject(cluster, DeviceTrouble(fail=1.0, ns=cluster.plan.token_ms * MILLISECOND + _ms(rng, 300, 2_000)))
@@ -159,14 +168,16 @@ def calm_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def slow_stop(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """Stops take long, or time out, while the serving node is cut off."""
+    """Make stops slow or time out while the serving node is cut off."""
     _inject(cluster, SlowStops(stop_ns=rng.choice((4, 12, 19, 19, 60)) * SECOND))
     yield from long_cut(cluster, rng)
     cluster.agent_faults.stop_ns = 0
 
 
 def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The serving node is lost with a weak promise. Then the others get options that ask for a stronger one, and may reboot."""
+    """Lose the serving node while its promise is weak. Then set options on the others that ask for a stronger one, and
+    maybe reboot them.
+    """
     node, (name, weaker, stronger) = _serving(cluster, rng), _draw_option(rng)
     _set(cluster, node, name, weaker, node)
     yield _ms(rng, 1_000, 3_000)
@@ -181,7 +192,7 @@ def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """An option changes back and forth, often on slow disks, and the serving node is cut off right before or after a change."""
+    """Toggle an option, often on slow disks, and cut off the serving node right before or after a change."""
     node, (name, *values) = _serving(cluster, rng), _draw_option(rng)
     longest_ms = rng.choice((10, 300, 2_500))
     if longest_ms > 10:
@@ -202,7 +213,7 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """A partition that has quorum by a grant changes an option at the moment at which it loses the arbiter."""
+    """Change an option in a partition that has quorum through a grant, just as that partition loses the arbiter."""
     node, (name, weaker, _) = _serving(cluster, rng), _draw_option(rng)
     half = _half_with(cluster, rng, node)
     _inject(cluster, Partition.around(cluster, half))
@@ -218,7 +229,7 @@ def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def grant_swings(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The heartbeats stay cut, and the grant goes back and forth between two halves. Stops are slow."""
+    """Keep the heartbeats cut, and move the grant back and forth between the two halves. Stops are slow."""
     half = _half_with(cluster, rng, _serving(cluster, rng))
     halves = (half, sorted(cluster.nodes.keys() - set(half)))
     _inject(cluster, SlowStops(stop_ns=rng.choice((1, 12, 19)) * SECOND))
@@ -235,9 +246,11 @@ def grant_swings(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """One half changes the configuration and the arbiter never hears of it. The other half fails over and enters maintenance.
+    """Create two rival histories of the configuration.
 
-    Then the first half alone reaches the arbiter again."""
+    One half changes the configuration, and the arbiter never learns of it. The other half fails over and enters
+    maintenance. Then only the first half reaches the arbiter again.
+    """
     node = _serving(cluster, rng)
     half = _half_with(cluster, rng, node)
     others = sorted(cluster.nodes.keys() - set(half))
@@ -257,7 +270,7 @@ def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The arbiter gets another location, and the heartbeats are cut before, during or after that change."""
+    """Move the arbiter to another location, and cut the heartbeats before, during or after that change."""
     node = rng.choice(sorted(cluster.nodes))
     half, is_cut_first = _half_with(cluster, rng, node), rng.random() < 0.3
     if is_cut_first:
@@ -284,7 +297,7 @@ def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """A machine is paused, mostly the serving one. Its watchdog runs on or stands still, and so does its clock."""
+    """Pause a machine, usually the serving one. Its watchdog and its clock either keep running or stop too."""
     node = _serving(cluster, rng) if rng.random() < 0.8 else rng.choice(sorted(cluster.nodes))
     with_watchdog = rng.random() < 0.6
     with_clock = with_watchdog and cluster.plan.engine != "corosync" and rng.random() < 0.5
@@ -297,7 +310,9 @@ def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The serving virtual machine is paused with its clock. The others fail over, and all of them reboot before it wakes."""
+    """Pause the serving virtual machine together with its clock. The others fail over, and they all reboot before it
+    resumes.
+    """
     node, failover_ns = _serving(cluster, rng), _failover_ns(cluster)
     duration = failover_ns + rng.choice((5 * SECOND, failover_ns + 10 * SECOND))
     _inject(cluster, SlowStops(stop_ns=19 * SECOND, ns=duration + 20 * SECOND))
@@ -309,7 +324,7 @@ def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """A node boots without its watchdog, and the service is moved to it. Then it is paused or cut off."""
+    """Boot a node without its watchdog and move the service to it. Then pause it or cut it off."""
     node = _other(cluster, rng, _serving(cluster, rng))
     others = sorted(cluster.nodes.keys() - {node})
     _inject(cluster, WatchdogMissing(node=node, ns=20 * SECOND))
@@ -331,14 +346,16 @@ def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def hung_manager(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The manager of the serving node hangs for longer than its grace and its promise, and its engine goes on."""
+    """Hang the serving node's manager for longer than its grace period and its promise, while its engine keeps running."""
     duration = 25 * SECOND + int(_failover_ns(cluster) * rng.uniform(0.3, 1.5))
     _inject(cluster, StopProcess(node=_serving(cluster, rng), which="manager", ns=duration, is_killable=False))
     yield duration
 
 
 def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """A manager hangs between its decision to start the service and the start. It is cut off, and wakes after the failover."""
+    """Hang a manager between its decision to start the service and the start. It is cut off, and resumes after the
+    failover.
+    """
     serving, duration = _serving(cluster, rng), int(_failover_ns(cluster) * rng.uniform(0.5, 2))
 
     def hang(node: str) -> None:
@@ -356,7 +373,9 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
 
 
 def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
-    """The cluster software of the serving node is stopped under its unmanaged service, around a cut from the nodes or the arbiter."""
+    """Stop the serving node's cluster software while its service is unmanaged, around a cut from the other nodes or the
+    arbiter.
+    """
     node, when = _serving(cluster, rng), rng.choice(("before", "between", "after"))
     if rng.random() < 0.5:
         _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, node)))
@@ -416,11 +435,11 @@ _ORDINARY = (
     "arbiter-slow",
     "arbiter-cut",
 )
-KINDS = (*SCRIPTS, *_ORDINARY)  # what `--faults` takes
+KINDS = (*SCRIPTS, *_ORDINARY)  # the values that `--faults` accepts
 
 
 def fitting_recipes(sizes: Sequence[int], names: Sequence[str]) -> list[Recipe]:
-    """Return the named recipes, or all, that can have one of these sizes."""
+    """Return the recipes that support one of these sizes: those in `names`, or all if it is empty."""
     return [
         recipe
         for name, recipe in SELF_FENCING_RECIPES.items()
@@ -458,7 +477,7 @@ def plan_for(
 
 
 def play_rounds(cluster: PlannedCluster) -> None:
-    """Play the plan's rounds, until the last script has ended."""
+    """Run the plan's rounds until the last script has finished."""
     world, rng = cluster.world, cluster.luck
     cluster.arbiters.shares_tokens = rng.random() < 0.3
     cluster.in_trouble = True
@@ -481,6 +500,7 @@ def play_rounds(cluster: PlannedCluster) -> None:
 
 
 def _continue(cluster: PlannedCluster, steps: Steps) -> None:
+    """Run the next step of a script, and schedule the one after it."""
     delay = next(steps, None)
     if delay is None:
         cluster.scripts -= 1

@@ -1,8 +1,9 @@
-"""Who serves, and after how long: each named defence in a few situations of two nodes, as a table for people.
+"""Build the table of which node serves after a fault, and after how long, for each split-brain defence of two nodes.
 
-The cluster is a new one (`failover-time=auto`). Each cell is ten runs (`--seeds`), of which the longest time counts: a token of one second,
-agents and devices that take well below a second, but for the last situation.
-`quorate simulate --who-serves` prints it; docs/split-brain.md holds what it prints.
+The cluster is a new one (`failover-time=auto`). Each cell shows the longest time of ten runs (`--seeds`). The token
+timeout is one second. Agents and fence devices take well below a second, except in the last situation.
+
+`quorate simulate --who-serves` prints the table, and docs/split-brain.md contains that output.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ from .plan import RECIPES, one_service
 SERVICE = "service1"
 SEEDS = 10
 BOTH_OFF = "both go down"
-SLOW_MS = 4_000  # of a power switch, as a management controller may need
-SETTLED_S = 10  # a grant that is always held has followed the service by then
+SLOW_MS = 4_000  # the latency of a slow fence device, as a BMC may have
+SETTLED_S = 10  # by then a permanently held grant has moved to the node with the service
 WATCHED_S = 120
 STEP_NS = 200 * MILLISECOND
 
@@ -40,7 +41,7 @@ def _part_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
 
 
 def _isolate(cluster: PlannedCluster, serving: str) -> None:
-    """No wire leads to who serves, and it reaches no arbiter."""
+    """Cut the serving node off from its peer and from all arbiters."""
     _part(cluster, serving)
     for arbiter in cluster.arbiters.models:
         ArbiterCut(arbiter=arbiter, node=serving).inject(cluster)
@@ -56,13 +57,13 @@ def _power_and_device(cluster: PlannedCluster, serving: str) -> None:
 
 
 def _hang(cluster: PlannedCluster, serving: str) -> None:
-    """The other node's manager waits for a disk and cannot be killed; its engine goes on."""
+    """Hang the other node's manager, as if it waited for a disk. It cannot be killed, and its engine keeps running."""
     other = next(name for name in sorted(cluster.nodes) if name != serving)
     StopProcess(node=other, which="manager", ns=WATCHED_S * SECOND, is_killable=False).inject(cluster)
 
 
 def _cut_all(cluster: PlannedCluster, serving: str) -> None:
-    """The power switch alone can be reached, by both."""
+    """Cut all networks. Both nodes can still reach the fence device, which is slow."""
     cluster.power_switch.ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
     _part(cluster, serving)
     for arbiter, node in itertools.product(cluster.arbiters.models, cluster.nodes):
@@ -81,7 +82,10 @@ SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
 
 
 def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
-    """Who serves in the end, and for how many seconds nobody did. Of two nodes one at least must be left alone."""
+    """Run one seed. Return which node serves at the end, and for how many seconds none did.
+
+    At least one of the two nodes should stay up; otherwise the result is `BOTH_OFF`.
+    """
     cluster = PlannedCluster(seed, plan_of((recipe, ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO)
     cluster.form()
@@ -93,7 +97,7 @@ def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     SITUATIONS[situation](cluster, before)
     served, gap_from, gap = before, began, 0
     while cluster.world.now < began + WATCHED_S * SECOND:
-        cluster.excuse()  # whoever is fenced is not fenced without need
+        cluster.excuse()  # no fencing counts as needless here
         cluster.world.run_until(cluster.world.now + STEP_NS)
         owners = cluster.owners(SERVICE)
         if owners:
@@ -108,7 +112,7 @@ def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
 
 
 def cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
-    """All seeds in words, with the longest time; where they differ, how many came to what."""
+    """Format the results of all seeds, with the longest outage. If the seeds differ, add how many had each result."""
     pauses: dict[str, list[int]] = {}
     for seed in range(1, seeds + 1):
         who, seconds = outcome(recipe, situation, seed)
@@ -121,7 +125,7 @@ def cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
 
 
 def table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
-    """The whole table, as Markdown."""
+    """Format the whole table as Markdown."""
     names = [name for name, recipe in RECIPES.items() if 2 in recipe.sizes and (not recipes or name in recipes)]
     lines = [f"| Defence | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
     progress = Progress(len(names) * len(SITUATIONS), "cells")

@@ -1,1 +1,3 @@
-"""Two controllers with shared disks, and a client with a path to each: fronts (`core/volume_export`) in virtual time, with faults."""
+"""Simulate volume exports (`core/volume_export`) under faults: two controllers with shared disks, and a client with a
+path to each.
+"""

@@ -1,4 +1,6 @@
-"""Many pairs of controllers: `quorate simulate --storage`."""
+"""The command `quorate simulate --storage`: run the simulation of two storage controllers for many seeds, and print a
+summary.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +26,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _told(found: Iterable[StorageOutcome], lines: int, chosen: str) -> int:
+    """Print the violations and the totals, and return the exit status."""
     totals, writes = Totals(), 0
     for outcome in found:
         writes += outcome.writes

@@ -1,7 +1,9 @@
-"""A client with multipath: it writes, waits, and repeats by its other path what a lost connection had.
+"""A simulated multipath iSCSI client. It writes blocks, and retries the writes of a lost connection over its other
+path.
 
-Times are those of open-iscsi's defaults, at their most dangerous: a ping after 5 s without a word, and 7 s after the last one that
-was heard the other path is used. `docs/decisions/0170-storage-fronts.md` says why that limit matters.
+The timeouts are open-iscsi's defaults in their most dangerous combination: the client pings after 5 s of silence, and
+switches to the other path 7 s after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md`
+explains why that limit matters.
 """
 
 from __future__ import annotations
@@ -18,11 +20,11 @@ from .shelf import BLOCKS, Shelf
 
 PING_NS, GIVE_UP_NS = 5 * SECOND, 7 * SECOND
 WIRE_NS = MILLISECOND // 2
-AGAIN_NS = SECOND  # between two attempts to log in
+AGAIN_NS = SECOND  # the interval between two login attempts
 
 
 class Kernel(Protocol):
-    """The part of a controller that takes requests."""
+    """The part of a controller that accepts requests."""
 
     facts: Facts
     connections: list[Connection]
@@ -35,7 +37,7 @@ class Controller(Protocol):
 
     name: str
     computer: Computer
-    still_ns: int  # for so long it has stood still, all in all
+    still_ns: int  # the total time for which it has been frozen
 
     @property
     def kernel(self) -> Kernel: ...
@@ -46,36 +48,40 @@ class Controller(Protocol):
 class Connection:
     """The client's connection to one controller.
 
-    `heard_at`: when the controller last heard of the client; None while all is well. `is_up`: to the client. A machine that stood still
-    does not count that time: a client that has given it up seems to have spoken a moment ago.
+    A controller does not count the time for which it was frozen. So a client that has long given up may seem to have
+    been active a moment ago.
     """
 
     def __init__(self, client: Client, controller: Controller) -> None:
         self.client = client
         self.controller = controller
         self.number = client.next_number()
-        self.is_up = True
-        self.is_known_lost = False  # to the controller: closed by either side
+        self.is_up = True  # as the client sees it
+        self.is_known_lost = False  # the controller knows that one of the two ends has closed it
+        # when the controller last heard from the client; None while it is healthy
         self.heard_at: int | None = None
-        self.still_ns = 0  # of the controller, then
+        self.still_ns = 0  # the controller's `frozen_ns` when the contact was lost
 
     def silent_ns(self, now: int) -> int:
         return 0 if self.heard_at is None else now - self.heard_at - (self.controller.still_ns - self.still_ns)
 
 
 class Write:
+    """One write. `number` is its sequence number within the block, and `path` is the connection over which it was sent."""
+
     def __init__(self, block: int, number: int) -> None:
         self.block, self.number = block, number
         self.by: Connection | None = None
 
 
 class Client:
-    """A client with a path to each controller. `controllers`: name -> controller. `cut`: those whose cable to the client is out."""
+    """A client with a path to each controller."""
 
     def __init__(self, world: World, shelf: Shelf, luck: random.Random) -> None:
         self.world, self.shelf, self.luck = world, shelf, luck
-        self.controllers: Mapping[str, Controller] = {}
-        self.cut: set[str] = set()  # membership only
+        self.controllers: Mapping[str, Controller] = {}  # by name
+        # controllers whose cable to the client is unplugged; used for membership tests only
+        self.cut: set[str] = set()
         self.connections: dict[str, Connection] = {}
         self.waiting: dict[int, Write] = {}
         self.count = 0
@@ -95,7 +101,7 @@ class Client:
         self._send(write)
 
     def _send(self, write: Write) -> None:
-        """Sends a write by the best path. Without a path it waits."""
+        """Send a write over the best path. If there is no path, the write waits."""
         paths = [each for each in self.connections.values() if each.is_up]
         if not paths:
             write.by = None
@@ -107,14 +113,14 @@ class Client:
     def _to(self, path: Connection, action: Callable[[], None]) -> None:
         def arrive() -> None:
             if path.is_up and path.controller.name in self.cut:
-                self.world.after(SECOND, arrive)  # the sender repeats it
+                self.world.after(SECOND, arrive)  # the sender retransmits it
             elif path.is_up:
                 path.controller.computer.receive(action)
 
         self.world.after(WIRE_NS, arrive)
 
     def _answered(self, write: Write, path: Connection, ok: bool) -> None:
-        """The controller answers, at some time."""
+        """Carry the controller's reply to the client, and retry the write if it failed."""
 
         def again() -> None:
             if write.by is path and self.waiting.get(write.block) is write:
@@ -126,7 +132,7 @@ class Client:
             if path.controller.name in self.cut:
                 self.world.after(SECOND, arrive)
             elif not ok:
-                self.world.after(SECOND, again)  # the path has failed; its checker finds it again
+                self.world.after(SECOND, again)  # the path has failed; the path checker will restore it
             else:
                 self._acknowledged(write)
 
@@ -150,7 +156,7 @@ class Client:
         self.world.after(AGAIN_NS, self._log_in)
 
     def lose_sight(self, name: str) -> None:
-        """A cable, a power supply, a machine that stands still: nothing comes from there any more."""
+        """Start the timeout for a controller that has gone silent, because it was unplugged, lost power or froze."""
         path = self.connections.get(name)
         if path is None or not path.is_up or path.heard_at is not None:
             return
@@ -161,16 +167,15 @@ class Client:
         self.world.after(wait, lambda: self._give_up(path))
 
     def see_again(self, name: str) -> None:
+        """Resume or close the connection to a controller that may be reachable again."""
         path = self.connections.get(name)
         if path is None or name in self.cut or not path.controller.answers:
             return
-        if (
-            path.is_up and path.is_known_lost
-        ):  # a packet of a connection that the other side has ended is answered with a reset
+        if path.is_up and path.is_known_lost:  # the controller answers a packet of a closed connection with a reset
             self.end(path)
         elif path.is_up:
             path.heard_at = None
-        else:  # the client says it again, after ever longer times
+        else:  # the client retransmits its close with a growing backoff
             self.world.after(self.luck.randint(0, 4_000) * MILLISECOND, lambda: self._tell_end(path))
 
     def _tell_end(self, path: Connection) -> None:
@@ -182,7 +187,7 @@ class Client:
             self.end(path)
 
     def end(self, path: Connection) -> None:
-        """What it had is repeated. The controller hears of the end if it can."""
+        """Close a connection and resend its writes. The controller is notified if it is reachable."""
         if not path.is_up:
             return
         path.is_up = False

@@ -1,7 +1,11 @@
-"""A controller: what its kernel does with requests, and the keeper that drives the front's machine.
+"""A simulated storage controller: its kernel, which handles requests, and the holder process that drives the volume
+export.
 
-The kernel goes on without the keeper. A controller that stands still has what arrives in its memory, and carries it out when it wakes:
-that is where ghost writes come from.
+`Front` is the state machine of the volume export, and the holder process ("keeper") runs it. The controller that owns
+the disks "lends" the volume: it exports it to its peer, which forwards its own clients' requests there.
+
+The kernel keeps working without the holder process. A frozen controller buffers what arrives and executes it when it
+resumes. That is the source of ghost writes: stale writes that overwrite newer data.
 """
 
 from __future__ import annotations
@@ -22,7 +26,7 @@ from .client import PING_NS, WIRE_NS, Client, Connection, Write
 from .shelf import Shelf
 
 LOOK_NS = SECOND
-SILENT_NS = PING_NS + SECOND  # a client: between its ping and its giving up
+SILENT_NS = PING_NS + SECOND  # a client counts as silent after its ping is due, but before it gives up
 BORROWER_SILENT_NS = 3 * SECOND
 REMOTE_TIMEOUT_NS = 3 * SECOND
 DRAIN_NS = 8 * SECOND
@@ -30,7 +34,7 @@ Reply = Callable[[bool], None]
 
 
 class Request(msgspec.Struct, frozen=True):
-    """`path` None: it came by the lending."""
+    """A write request in the kernel. `path` is None if the peer controller forwarded it."""
 
     write: Write
     path: Connection | None
@@ -40,14 +44,18 @@ class Request(msgspec.Struct, frozen=True):
 class Kernel:
     """The state of a controller's kernel.
 
-    `lending`: its name, used once; `session`: the lending at which this controller is logged in; `put_at`: when it got its table. A step
-    that was under way while the controller stood still ends as it was begun: then the disks refuse what it writes.
+    A step that was in flight while the controller was frozen completes as it began. The disks then refuse its writes.
+
+    `lending`: the id of the current export to the peer; each id is used once.
+    `session`: the peer's export at which this controller is logged in.
+    `discovered`: the peer's export that the last discovery found.
+    `put_at`: when the current table was loaded.
     """
 
     def __init__(self, name: str, world: World, shelf: Shelf, computer: Computer) -> None:
         self.name, self.world, self.shelf, self.computer = name, world, shelf, computer
         self.peer: Kernel
-        self.wires = {"between": True}  # shared by both
+        self.wires = {"between": True}  # shared by both kernels
         self._number = 0
         self.step_began_at = self.woke_at = 0
         self.reset()
@@ -57,7 +65,7 @@ class Kernel:
         self.queue: list[Request] = []
         self.connections: list[Connection] = []
         self.lending = self.session = self.found = self.put_at = 0
-        self.under_way: set[int] = set()  # remote requests without an answer; membership only
+        self.under_way: set[int] = set()  # forwarded requests without a reply; membership tests only
 
     @property
     def reaches_peer(self) -> bool:
@@ -109,19 +117,20 @@ class Kernel:
         self.world.after(REMOTE_TIMEOUT_NS, lambda: self.computer.receive(lambda: end(False)))
 
     def serve(self, lending: int, write: Write, reply: Reply) -> None:
+        """Handle a request that the peer has forwarded. Refuse it if it belongs to an earlier export."""
         if lending != self.lending:
             reply(False)
         else:
             self.submit(write, None, reply)
 
     def blocks(self, step: interface.Step) -> bool:
-        """What is under way must end first."""
+        """Return whether the step has to wait for requests in flight."""
         if isinstance(step, interface.Put):
             return bool(self.under_way)
         return isinstance(step, interface.TakeBack) and any(each.path is None for each in self.queue)
 
     def carry_out(self, step: interface.Step) -> str:
-        """Why it failed, "" for success."""
+        """Execute a step. Return why it failed, or "" on success."""
         change: dict[str, object] = {}
         match step:
             case interface.Create():
@@ -182,7 +191,7 @@ class Kernel:
                 self.world.after(WIRE_NS, lambda each=each: each.client.end(each))  # type: ignore[misc]
 
     def seen(self) -> Facts:
-        """The facts as a keeper reads them."""
+        """Return the state of the kernel as the holder process reads it."""
         return msgspec.structs.replace(
             self.facts,
             lends=bool(self.lending),
@@ -193,7 +202,7 @@ class Kernel:
 
 
 class Controller:
-    """A storage controller with its keeper. The keeper may die alone, and then `front` is None."""
+    """A storage controller with its holder process. If only that process has died, `front` is None."""
 
     def __init__(self, name: str, world: World, shelf: Shelf, client: Client, luck: random.Random) -> None:
         self.name, self.world, self.shelf, self.client, self.luck = name, world, shelf, client, luck
@@ -203,7 +212,7 @@ class Controller:
         self.front: Front | None = None
         self.slow_until = 0
         self.still_ns = self._paused_at = 0
-        self.failing = 0  # so many of the next steps
+        self.failing = 0  # this many of the next steps fail
         self._replies: dict[int, Callable[[int], None]] = {}
         self._number = 0
         self._step: interface.Step | None = None
@@ -222,7 +231,7 @@ class Controller:
         notice: Notice | None = None,
         successor: str = "",
     ) -> None:
-        """An agent runs; it starts a keeper if there is none."""
+        """Run an agent action. It starts a holder process if there is none."""
 
         def run() -> None:
             self._start_keeper()
@@ -303,7 +312,10 @@ class Controller:
         self._tell(looked)
 
     def kill_keeper(self, *, is_guarded: bool = True) -> None:
-        """The step that it has begun is perhaps carried out all the same. Its guardian starts another, if it has not died too."""
+        """Kill the holder process. A step that it has begun may still be executed.
+
+        Its guardian process starts a new one, unless it has died too.
+        """
         if self.front is None:
             return
         if is_guarded and self.luck.random() < 0.7:
@@ -331,7 +343,7 @@ class Controller:
         self.client.lose_sight(self.name)
 
     def boot(self) -> None:
-        """Clients find that it knows nothing of them."""
+        """Boot the controller. The client finds that its connection is unknown there."""
         self.computer.switch_on()
         if self.name in self.client.connections:
             self.client.end(self.client.connections[self.name])

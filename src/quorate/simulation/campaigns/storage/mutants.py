@@ -1,4 +1,9 @@
-"""Planted bugs in the fronts: each must be caught."""
+"""Mutants (deliberate bugs) of the volume export (`Front`). The storage simulation must catch each of them.
+
+Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. In
+the descriptions, "front" is the volume export, "keeper" is the process that holds it, and "lending" is the export of
+the volume to the peer controller.
+"""
 
 from __future__ import annotations
 

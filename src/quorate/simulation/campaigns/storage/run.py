@@ -1,4 +1,9 @@
-"""One seed: an administrator moves the set, controllers and cables fail, and in the midst of that something else does."""
+"""One run of the storage simulation: an administrator moves the RAID set, controllers and cables fail, and further
+faults overlap.
+
+After each scenario all faults are healed, and the pair must serve writes again. A controller "holds" when it queues its
+clients' requests during a move, and "lends" when it exports the volume to its peer.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +24,15 @@ from .scheduler import Scheduler
 from .shelf import Shelf
 
 FORM_NS, PEACE_NS = 30 * SECOND, 120 * SECOND
-HOLD_SLACK_S = 12  # a step that hangs, a keeper that is started again by the next monitor
+HOLD_SLACK_S = 12  # allows for a hung step, or for a holder process that the next monitor restarts
 MIRROR_SLACK_S = 5
-VAIN_S = 10  # a move that was called off
+VAIN_S = 10  # the longest hold after a move was cancelled
 STEPS = ("pre-demote", "demote", "stop-set", "start-set", "promote", "post-promote")
 
 
 class StorageOutcome(msgspec.Struct):
+    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+
     seed: int
     nodes: int = 2
     virtual_s: float = 0.0
@@ -37,7 +44,7 @@ class StorageOutcome(msgspec.Struct):
 
 
 class Pair:
-    """`run()` plays the seed."""
+    """Two controllers with their disks, a client and a scheduler. `run()` executes the seed."""
 
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.seed = seed
@@ -52,11 +59,11 @@ class Pair:
         self.client.controllers = self.controllers
         self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.luck, fences=self.luck.random() < 0.8)
         self.outcome = StorageOutcome(seed=seed)
-        self.is_peace = False  # no fault begins any more
+        self.is_peace = False  # no new fault may be injected
         self._kinds = kinds
         self._held_s = dict.fromkeys(self.controllers, 0)
-        self._vain_s = dict.fromkeys(self.controllers, 0)  # it holds, and the other one serves and lends
-        self._alone_s = 0  # the journal writes back with one copy
+        self._vain_s = dict.fromkeys(self.controllers, 0)  # it holds while its peer serves and lends
+        self._alone_s = 0  # the journal is in write-back mode with one copy
 
     def run(self, acts: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
         try:
@@ -90,7 +97,9 @@ class Pair:
         return next(each for each in self.controllers.values() if each is not self.serving)
 
     def at_some_step(self, fail: Callable[[], None]) -> str:
-        """`fail` happens within one of the steps of the transition that comes, or soon after."""
+        """Schedule `fail` for a random step of the next transition, or soon after it. Return a description of that
+        moment.
+        """
         chosen = self.luck.choice(STEPS)
         delay = self.luck.choice((0, self.luck.randint(0, 100), self.luck.randint(0, 3_000))) * MILLISECOND
 
@@ -98,7 +107,7 @@ class Pair:
         return f"at {chosen} + {delay // MILLISECOND} ms"
 
     def after_step(self, chosen: str, happen: Callable[[], object]) -> None:
-        """Lets something happen once, when the chosen step begins."""
+        """Call `action` once, when `target_step` begins."""
 
         def reached(step: str) -> None:
             if step == chosen and not self.is_peace:
@@ -131,6 +140,9 @@ class Pair:
         self.shelf.check()
 
     def _unsettled(self, begun: dict[int, int]) -> str:
+        """Return why the pair has not settled yet, or "" if it has. `baseline` holds the earlier acknowledged write of
+        each block.
+        """
         states = {name: controller.kernel.facts.state for name, controller in self.controllers.items()}
         if sorted(state.value for state in states.values()) != ["real", "remote"]:
             return " and ".join(f"{name} is {state.value}" for name, state in states.items())
@@ -142,7 +154,7 @@ class Pair:
         return f"no write to block {waits[0]}" if waits else ""
 
     def _holds_in_vain(self, controller: Controller) -> bool:
-        """The other one has served since before, and lends."""
+        """Return whether the controller holds although its peer has served since before the hold, and still lends."""
         own, lender = controller.kernel, controller.kernel.peer
         if controller.front is None or not controller.answers or not own.reaches_peer or lender.computer.is_paused:
             return False
@@ -154,8 +166,11 @@ class Pair:
         )
 
     def _watch(self) -> None:
-        """Each second: who waits, and for how long; whether the journal writes back alone. A second in which a controller has no keeper
-        and nobody schedules a new one does not count: nobody could end the hold."""
+        """Check once a second how long requests have been held, and whether the journal writes back with one copy.
+
+        A second does not count if the controller has no holder process and no scheduler can start one, because nothing
+        could end the hold.
+        """
         for name, controller in self.controllers.items():
             waits = controller.answers and any(each.path is not None for each in controller.kernel.queue)
             is_kept = controller.front is not None or self.world.now >= self.scheduler.away_until

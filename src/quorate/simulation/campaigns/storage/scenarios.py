@@ -1,4 +1,8 @@
-"""What happens to the pair. Each act tells what it did; most of them have a second fault somewhere in what follows."""
+"""Scenarios of the storage simulation. Each returns a summary of what it did, and most add a second fault during the
+recovery.
+
+"The set" is the RAID set that moves between the two controllers. D2, D3 and D4 refer to docs/scenarios.md.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,13 @@ ACTS: dict[str, Callable[[Pair], str]] = {}
 
 
 def act(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
+    """Register a function as a scenario."""
     ACTS[run.__name__.replace("_", "-")] = run
     return run
 
 
 def _fault(pair: Pair) -> str:
-    """Plans a fault on one of the two controllers, at one of the steps to come."""
+    """Schedule a fault on one of the two controllers at one of the coming steps, and return its description."""
     if pair.luck.random() < 0.3:
         return "and nothing else"
     controller = pair.luck.choice(tuple(pair.controllers.values()))
@@ -65,14 +70,16 @@ def _part(pair: Pair) -> None:
 
 @act
 def move(pair: Pair) -> str:
-    """D3, and D4's second half."""
+    """Move the set to the other controller (D3, and the second half of D4)."""
     pair.scheduler.home = pair.other.name
     return f"to {pair.scheduler.home}, {_fault(pair)}"
 
 
 @act
 def power(pair: Pair) -> str:
-    """D2, or the other one dies; then D4: it comes back as the remote side."""
+    """Cut the power of the serving controller (D2) or of its peer. It comes back as the controller without the set
+    (D4).
+    """
     controller = pair.luck.choice((pair.serving, pair.serving, pair.other))
     pair.scheduler.home = next(name for name in pair.controllers if name != controller.name)
     told = _fault(pair)
@@ -82,7 +89,7 @@ def power(pair: Pair) -> str:
 
 @act
 def port(pair: Pair) -> str:
-    """D3 because the client's cable to the serving controller is out."""
+    """Unplug the client's cable to the serving controller, and move the set because of that (D3)."""
     controller = pair.serving
     _cut(pair, controller)
     pair.scheduler.home = pair.other.name
@@ -91,6 +98,7 @@ def port(pair: Pair) -> str:
 
 @act
 def freeze(pair: Pair) -> str:
+    """Freeze a controller, sometimes while the set moves."""
     controller, seconds = pair.luck.choice(tuple(pair.controllers.values())), pair.luck.randint(1, 30)
     if pair.luck.random() < 0.5:
         pair.scheduler.home = pair.other.name
@@ -101,7 +109,9 @@ def freeze(pair: Pair) -> str:
 
 @act
 def called_off(pair: Pair) -> str:
-    """The serving controller is lost for a moment: the other one hears that the set will move, and it does not."""
+    """Notify the peer that the set will move, and then do not move it, as when the serving controller is lost for a
+    moment.
+    """
     near, far = pair.serving, pair.other
     far.ask(
         "notify",
@@ -115,14 +125,14 @@ def called_off(pair: Pair) -> str:
 
 @act
 def long_hold(pair: Pair) -> str:
-    """A move is begun, nobody goes on with it, and clients lose the controller that has given way, and find it again."""
+    """Begin a move and interrupt it. Meanwhile the client loses the demoted controller and finds it again."""
     former, seconds = pair.serving, pair.luck.randint(8, 14)
     pair.scheduler.home = pair.other.name
     loses_keeper = pair.luck.random() < 0.4
 
     def trouble() -> None:
         pair.scheduler.go_away(pair.luck.choice((16, 18, 20, 30) if loses_keeper else (10, 12, 14, 30)) * SECOND)
-        pair.world.after(SECOND, lambda: _cut(pair, former))  # by then it holds a request of each block
+        pair.world.after(SECOND, lambda: _cut(pair, former))  # by then it holds a request for each block
         pair.world.after((seconds + 1) * SECOND, lambda: _join(pair, former))
         if loses_keeper:
             pair.world.after(3 * SECOND, lambda: former.kill_keeper(is_guarded=False))
@@ -134,8 +144,10 @@ def long_hold(pair: Pair) -> str:
 
 @act
 def still_hold(pair: Pair) -> str:
-    """The controller that has given way stands still, long enough to lose its disks, not always its clients. Nobody is fenced. What it was
-    asked last, to send on what waits, it does when it wakes."""
+    """Freeze the demoted controller long enough to lose its disks, but not always its clients. No node is fenced.
+
+    When it resumes, it executes its last instruction, which was to forward the queued requests.
+    """
     pair.scheduler.fences = False
     former, seconds = pair.serving, pair.luck.randint(4, 12)
     step = pair.luck.choice(("stop-set", "post-promote"))
@@ -153,7 +165,11 @@ def still_hold(pair: Pair) -> str:
 
 @act
 def far_path(pair: Pair) -> str:
-    """Clients write through the remote side, which then stands still with what they sent; they go on by the other, and it wakes."""
+    """Let the client write through the controller without the set, and freeze that controller with requests in its
+    memory.
+
+    The client continues through the owner of the set, and then the frozen controller resumes.
+    """
     pair.scheduler.fences = False
     near, far = pair.serving, pair.other
     _cut(pair, near)
@@ -161,7 +177,7 @@ def far_path(pair: Pair) -> str:
 
     def trouble() -> None:
         _freeze(pair, far, seconds)
-        pair.world.after(SECOND, lambda: _join(pair, near))  # until then all is sent to the far one
+        pair.world.after(SECOND, lambda: _join(pair, near))  # until then all requests go to the peer
 
     pair.world.after(after * SECOND, trouble)
     pair.world.run_until(pair.world.now + (after + seconds) * SECOND)
@@ -170,7 +186,7 @@ def far_path(pair: Pair) -> str:
 
 @act
 def between(pair: Pair) -> str:
-    """The cable between the controllers, not the cluster's others."""
+    """Cut the cable between the controllers. The cluster's other links keep working."""
     _part(pair)
     if pair.luck.random() < 0.5:
         pair.scheduler.home = pair.other.name
@@ -179,6 +195,7 @@ def between(pair: Pair) -> str:
 
 @act
 def keeper(pair: Pair) -> str:
+    """Kill the process that holds the volume export on one controller."""
     controller = pair.luck.choice(tuple(pair.controllers.values()))
     controller.kill_keeper()
     return f"of {controller.name} is killed"
@@ -186,6 +203,8 @@ def keeper(pair: Pair) -> str:
 
 @act
 def mirror(pair: Pair) -> str:
-    """The journal has one copy; a second fault in the same seconds is more than it promises to survive."""
+    """Leave the journal with one copy. There is no second fault, because the journal does not promise to survive one
+    within these seconds.
+    """
     pair.shelf.copies = 1
     return "one copy"

@@ -1,7 +1,8 @@
-"""The cluster around the fronts, as far as they notice it: who has the set, notifications, promotion, fencing.
+"""A model of the cluster as the volume exports ("fronts") see it: ownership of the RAID set, notifications, promotion
+and fencing.
 
-The order of the actions is that of Pacemaker for an ordered, colocated promotable clone with notifications. What the scheduler
-believes of a front it has from the results of its actions and from monitors; after an interruption it asks all again.
+The actions run in Pacemaker's order for an ordered, colocated promotable clone with notifications. The scheduler knows
+the state of an export from action results and monitors. After an interruption it probes all of them again.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from .controller import Controller
 from .shelf import Shelf
 
 POLL_NS = 50 * MILLISECOND
-LOST_NS = 3_500 * MILLISECOND  # a silent node, until it is declared lost
+LOST_NS = 3_500 * MILLISECOND  # the time until a silent node is declared lost
 FENCED_NS = SECOND
 MONITOR_NS = 10 * SECOND
 ACTION_NS = 30 * SECOND
@@ -30,26 +31,26 @@ Steps = Generator[Wait, None, None]
 class Scheduler:
     """A small scheduler that sends actions and notifications in Pacemaker's order.
 
-    `home`: where the set should run. `fences`: lost nodes lose their power; else only their right to the disks is taken. `on_step`: told
-    before each step of a transition.
+    If `fences` is set, lost nodes are powered off. Otherwise they only lose their access to the disks.
     """
 
     def __init__(
         self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, luck: random.Random, *, fences: bool
     ) -> None:
         self.world, self.controllers, self.shelf, self.luck, self.fences = world, controllers, shelf, luck, fences
-        self.home = next(iter(controllers))
-        self.on_step: Callable[[str], None] = lambda name: None
-        self.away_until = 0  # nobody schedules
-        self.codes: dict[str, int] = {}  # of each front, as last told
+        self.home = next(iter(controllers))  # the controller on which the set should run
+        self.on_step: Callable[[str], None] = lambda name: None  # called before each step of a transition
+        self.away_until = 0  # no scheduler runs until this time
+        self.codes: dict[str, int] = {}  # the last reported OCF code of each export
         self._seen_at = dict.fromkeys(controllers, 0)
-        self._lost: set[str] = set()  # membership only: silent, and taken for off
+        self._lost: set[str] = set()  # silent nodes that are assumed to be off; membership tests only
         self._monitored_at = -MONITOR_NS
         self._steps = self._run()
         self._wait: Wait = 0
         self._until = 0
 
     def begin(self) -> None:
+        """Advance the scheduler by one poll, and schedule the next poll."""
         for name, controller in self.controllers.items():
             if controller.answers:
                 self._seen_at[name] = self.world.now
@@ -62,7 +63,9 @@ class Scheduler:
         self.world.after(POLL_NS, self.begin)
 
     def go_away(self, duration: int) -> None:
-        """The DC is lost in the midst of a transition, and the next one asks what holds."""
+        """Simulate the loss of the DC in the middle of a transition. After `duration`, the next DC probes the current
+        state.
+        """
         self.away_until = self.world.now + duration
         self._steps = self._run()
         self._wait, self._until = 0, 0
@@ -114,7 +117,7 @@ class Scheduler:
         for name in online:
             yield from self._call(name, "monitor")
         stale = [name for name in self.shelf.active if name != self.shelf.owner and name in online]
-        for name in sorted(stale):  # makeRAID's monitor: the reservation is not ours any more
+        for name in sorted(stale):  # makeRAID's monitor finds that the reservation is lost
             yield from self._demote(name, online)
             if self.controllers[name].kernel.facts.table.value != "real":
                 self.shelf.stop(name)
@@ -142,7 +145,10 @@ class Scheduler:
             yield from self._notify(online, Notice(is_before=False, operation="promote", nodes=(name,)))
 
     def _stop_set(self, name: str) -> Generator[Wait, None, bool]:
-        """makeRAID's stop: the volume group cannot be closed while a front has the volume open; then the node is fenced."""
+        """Simulate the stop action of makeRAID.
+
+        The volume group cannot be closed while an export has the volume open. In that case the node is fenced.
+        """
         self.on_step("stop-set")
         yield self.luck.randint(100, 2_500) * MILLISECOND
         if not self._is_seen(name) or not self.controllers[name].answers:
@@ -172,7 +178,7 @@ class Scheduler:
         self.controllers[name].ask(action, answers.append, owner, successor=successor)
         yield lambda: bool(answers) or not self._is_seen(name)
         if not answers:
-            if self._is_seen(name) and action != "monitor":  # it has not ended in time
+            if self._is_seen(name) and action != "monitor":  # the action has timed out
                 self.codes[name] = ExitCode.ERROR
             return
         code = answers[0]
@@ -186,5 +192,5 @@ class Scheduler:
                 self.controllers[name].power_off()
                 self.codes.pop(name, None)
                 return
-            self._monitored_at = -MONITOR_NS  # what it is now is asked
+            self._monitored_at = -MONITOR_NS  # probe its state again
         self.codes[name] = code

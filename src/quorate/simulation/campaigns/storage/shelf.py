@@ -1,7 +1,8 @@
-"""The disks that both controllers see: who may write, what was written, and what a client was told.
+"""The shared disks of both controllers: which controller may write, what was written, and what was acknowledged to the
+client.
 
-Every write has a running number for its block, so a block that goes back shows a request that was sent on too late. A block is written
-whole here; torn blocks are a matter of the real disks.
+Every write carries a sequence number for its block. A block whose number goes backwards reveals a request that was
+forwarded too late. Blocks are written atomically here; torn blocks are a concern of real disks.
 """
 
 from __future__ import annotations
@@ -12,25 +13,27 @@ BLOCKS = 6
 
 
 class Shelf:
-    """The shelf of disks that both controllers see.
-
-    `owner`: whose writes the disks accept (a reservation). `active`: the controllers that have the volume: one that stood still while its
-    right was taken has it too. `copies`: good copies of the journal.
-    """
+    """The disk shelf that both controllers see."""
 
     def __init__(self) -> None:
-        self.owner = ""
-        self.active: set[str] = set()  # membership only
-        self.copies = 2
+        self.owner = ""  # the controller whose writes the disks accept (a reservation)
+        # The controllers that have the volume active, including one that lost its reservation while it was frozen. Used
+        # for membership tests only.
+        self.active: set[str] = set()
+        self.copies = 2  # the number of good copies of the journal
         self.blocks = [0] * BLOCKS
         self.acknowledged = [0] * BLOCKS
         self.write_back = False
         self._one_copy: dict[
             int, int
-        ] = {}  # block -> what is on the disks, while its newest data is in one journal only
+        ] = {}  # block -> content on the disks, while its newest data is in one journal only
 
     def start(self, name: str, others_are_off: bool) -> bool:
-        """An owner that has started anew, without the set, gives its old reservation back."""
+        """Take the reservation and activate the volume. Return False if another controller still has both and is not
+        known to be off.
+
+        An owner that has restarted without the set gives up its old reservation.
+        """
         if self.owner not in ("", name) and self.owner in self.active and not others_are_off:
             return False
         self.owner = name
@@ -44,7 +47,9 @@ class Shelf:
             self.owner = ""
 
     def lose_power(self, name: str) -> None:
-        """The owner's journal goes with it; the right stays until somebody takes it."""
+        """Handle a controller's power loss. The owner's journal is lost, but its reservation stays until another
+        controller takes it.
+        """
         self.active.discard(name)
         if self.owner == name:
             for block, number in self._one_copy.items():
@@ -53,7 +58,7 @@ class Shelf:
             self.write_back = False
 
     def write(self, name: str, block: int, number: int) -> bool:
-        """Writes a block. Returns False for a reservation conflict."""
+        """Write a block. Return False on a reservation conflict."""
         if self.owner != name or name not in self.active:
             return False
         if number < self.blocks[block]:

@@ -1,1 +1,1 @@
-"""Two nodes with a store, in virtual time: `quorate simulate --store`."""
+"""Simulate two nodes with the replicated key-value store in virtual time: `quorate simulate --store`."""

@@ -1,4 +1,4 @@
-"""Many seeds of two nodes with a store: `quorate simulate --store`."""
+"""The command `quorate simulate --store`: run the simulation of the two-node store for many seeds, and print a summary."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _told(found: Iterable[StoreOutcome], lines: int, chosen: str) -> int:
+    """Print the violations and the totals, and return the exit status."""
     totals, changes, refused = Totals(), 0, 0
     for outcome in found:
         changes, refused = changes + outcome.changes, refused + outcome.refused

@@ -1,22 +1,27 @@
-"""What must hold for the store, from ground truth.
+"""The invariants of the two-node store, checked against the simulator's ground truth.
 
-1. The history of each key is linearizable: answers carry revisions, each revision has one content on both nodes, and who asks later gets no
-   older one.
-2. A node that is open has every acknowledged change, and while one goes on alone the other is not open.
+A node is "open" when it serves requests. A claim is a named lock that one node holds. `Crew` is the in-sync replica
+set: the disks that hold all values. Its generation grows with each change of that set.
+
+1. The history of each key is linearizable: replies carry revisions, each revision has the same content on both nodes,
+and a later request never gets an older revision.
+2. An open node has every acknowledged change. While one node continues alone, the other is not open.
 3. A claim never belongs to two boots that both have power.
-4. No lease ends before its time after the last confirmed renewal, unless its boot is off. One that was reported as gone never returns.
-5. Who follows the changes misses and repeats none.
-6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_NS` (`run`).
-7. The loss of the other node alone never refuses a renewal.
-8. Revision and generation never go down.
-9. No single fault closes the store where nodes wait for all (`run`).
+4. No lease expires earlier than its TTL after the last confirmed renewal, unless its boot is off. A lease that was
+reported as expired never returns.
+5. A watcher neither misses nor repeats a change.
+6. When the faults end and both nodes are up with their disks, the store opens within `OPEN_NS` (see `run`).
+7. The loss of the peer alone never causes a renewal to be refused.
+8. Revision and generation never decrease.
+9. No single fault closes the store if the nodes use wait_for_all (see `run`).
 10. A restore changes all its values in one revision.
-11. A node that was told that it has left the store is in no crew any more.
-12. A lease that nobody renews ends soon on a node that accepts changes.
-13. A generation has one crew, on all disks.
-14. Values are given up only on a disk whose loss a person has accepted.
-15. A replica that has failed to apply an entry does not go on: nodes that have applied as many entries have the same values.
-16. The claims of a disabled store are granted elsewhere only after their jobs have stopped (3).
+11. A node that was notified that it has left the store is in no in-sync replica set.
+12. A lease that is not renewed expires soon on a node that accepts changes.
+13. A generation has the same in-sync replica set on all disks.
+14. Values are discarded only on a disk whose loss an operator has accepted.
+15. A replica that has failed to apply an entry does not continue: nodes that have applied the same number of entries
+have the same values.
+16. The claims of a disabled store are granted elsewhere only after their jobs have stopped (see 3).
 """
 
 from __future__ import annotations
@@ -28,38 +33,42 @@ from quorate.simulation.world import Violation
 
 from .parts import Node, Pair
 
-LEASE_NS = 12 * SECOND  # a process that begins counts the whole time anew, and another one may have stood still
+LEASE_NS = 12 * SECOND  # a restarted process counts the whole TTL again, and another one may have been paused
 
 
 class Checks:
+    """Checks the invariants above, and raises `Violation` if one is broken."""
+
     def __init__(self, pair: Pair) -> None:
         self._pair = pair
-        self.truth: dict[int, tuple[Event, ...]] = {}  # by revision
-        self.acknowledged = 0  # entries of the log
-        self.answered = 0  # the highest revision that anybody has heard of
-        self._followed: dict[str, int | None] = {}  # the last revision of each node's follower
+        self.truth: dict[int, tuple[Event, ...]] = {}  # the events of each revision
+        self.acknowledged = 0  # the number of acknowledged log entries
+        self.answered = 0  # the highest revision that any client has seen
+        self._followed: dict[str, int | None] = {}  # the last revision that each node's watcher has seen
         self._generations: dict[str, int] = {}  # by disk
         self._crews: dict[int, tuple[str, ...]] = {}  # by generation
-        self._given_up: set[str] = set()  # disks
-        self.barred: set[str] = set()  # those of them that have not joined since: nobody lets them go on alone
-        self._able_since: dict[str, int] = {}  # a node can change something
-        self.ends: dict[int, int] = {}  # of each lease, not before
-        self.owners: dict[int, tuple[Node, str]] = {}  # of each lease: node and boot
-        self.lease_of: dict[bytes, int] = {}  # keys that go with a lease
+        self._given_up: set[str] = set()  # disks whose loss an operator has accepted
+        self.barred: set[str] = set()  # those that have not rejoined since; they may not continue alone
+        self._able_since: dict[str, int] = {}  # since when each node can accept changes
+        self.ends: dict[int, int] = {}  # the earliest time at which each lease may expire
+        self.owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
+        self.lease_of: dict[bytes, int] = {}  # the lease to which a key is attached
 
     def begun(self, node: Node) -> None:
         self._followed[node.name] = None
         self._able_since.pop(node.name, None)
 
     def accepted(self, node: Node, given_up: str) -> None:
-        """A person has accepted the loss of what this node does not have. `given_up`: the disk of the other one."""
+        """Record that an operator has accepted the loss of what this node lacks. `given_up` is the other node's disk."""
         assert node.store is not None
         self.acknowledged = node.store.log.length
         self._given_up.add(given_up)
         self.barred.add(given_up)
 
     def gives_up(self, node: Node) -> None:
-        """Takes note that a node gives up its values, which go into a file for people."""
+        """Check that a node discards its values, which it saves to a file for the operator, only if their loss was
+        accepted.
+        """
         if node.store is not None and node.store.disk not in self._given_up:
             raise Violation("fork", f"{node.name} gives up values, and no person has said so")
 
@@ -67,6 +76,7 @@ class Checks:
         self._followed[node.name] = None
 
     def changed(self, node: Node, events: tuple[Event, ...]) -> None:
+        """Check the events of one revision that a node reports to its watchers."""
         revision = events[0].revision
         if self.truth.setdefault(revision, events) != events:
             raise Violation("two-histories", f"{node.name} has {events} where there was {self.truth[revision]}")
@@ -91,6 +101,7 @@ class Checks:
                     raise Violation("lease-ended", f"{event.key!r} is gone {early / SECOND:.1f} s too early")
 
     def look(self, node: Node) -> None:
+        """Check the state of a node's store after an event."""
         store = node.store
         if store is None:
             return

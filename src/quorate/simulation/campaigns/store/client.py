@@ -1,4 +1,8 @@
-"""The programs of one node that use the store: they write, read, claim names, and keep a lease as a primary does."""
+"""The simulated clients of the store on one node.
+
+They write, read, claim names (named locks), and keep a lease alive as a database primary does. They also check the
+replies that they get.
+"""
 
 from __future__ import annotations
 
@@ -17,31 +21,33 @@ from .parts import Node, Pair
 
 NAMES = ("backup", "report", "sync")
 TTL_MS = 6000
-STEADY_NS = 10 * SECOND  # after a trouble of its own, a node may refuse a renewal
+STEADY_NS = 10 * SECOND  # for this long after a fault of its own, a node may refuse a renewal
 
 
 class Question(msgspec.Struct, frozen=True):
-    """A request of a client that is still open. `floor`: the highest revision that anybody had heard of when it was asked."""
+    """A client request that awaits its reply."""
 
     request: rq.Request
-    floor: int
+    floor: int  # the highest revision that any client had seen when it was sent
     at: int
 
 
 class Client:
+    """Sends random requests to the store of one node, and checks the replies."""
+
     def __init__(self, node: Node, pair: Pair, luck: random.Random) -> None:
         self.node, self._pair, self._luck, self._world = node, pair, luck, pair.world
         self._number = 0
         self._open: dict[int, Question] = {}
-        self.believes: dict[str, str] = {}  # claims that this node has been told it has -> its boot then
-        self._seen = 0  # the last revision that this node has told
+        self.believes: dict[str, str] = {}  # the claims that were granted to this node -> its boot at that time
+        self._seen = 0  # the last revision that this node has returned
         self._lease = 0
         self._gone: set[int] = set()
-        self.count = 0  # changes that were acknowledged
+        self.count = 0  # the number of acknowledged changes
         self.refused = 0
 
     def begin(self) -> None:
-        """A new process of the store: who was connected to the former one does not know what became of its questions."""
+        """Start with a new store process. The outcome of the requests to the previous process is unknown."""
         self._open.clear()
         self._lease = 0
         self.believes = {name: boot for name, boot in self.believes.items() if boot == self.node.boot}
@@ -66,22 +72,23 @@ class Client:
         self._world.after(self._luck.randint(20, 700) * MILLISECOND, lambda: self._go_on(life))
 
     def hurry(self, times: int) -> None:
+        """Send a burst of writes."""
         for _ in range(times if self.node.is_running else 0):
             self._ask(rq.Do(Transaction((), (Put(b"k0", b"%s-%d" % (self.node.boot.encode(), self._number)),))))
 
     def restore(self) -> None:
-        """Restores a backup, in three parts."""
+        """Restore a backup in three parts."""
         number = self._luck.randrange(1 << 40)
         for place in range(3 if self.node.is_running else 0):
             rows = ((b"k%d" % place, b"restored-%d" % number),)
             self._ask(rq.Restore(Refill(number, rows, place, is_last=place == 2)))
 
     def forget_lease(self) -> None:
-        """Forgets the lease, so that the client begins anew with another one."""
+        """Forget the lease, so that the client requests a new one."""
         self._lease = 0
 
     def _renew(self, life: int) -> None:
-        """Now and then it forgets to, and begins anew when the lease has ended."""
+        """Renew the lease periodically. Sometimes the renewal comes too late, and the client then requests a new lease."""
         if self.node.life != life:
             return
         self._ask(rq.Renew(self._lease) if self._lease else rq.Grant(TTL_MS))

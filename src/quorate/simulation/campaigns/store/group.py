@@ -1,7 +1,8 @@
-"""The engine's group of two members, as `quorate.group` promises it.
+"""A model of the engine's group layer for two members, with the guarantees of `quorate.group`.
 
-In a view, both receive the same messages in one order. When the cable is cut, one side (which orders the messages) may still have received
-what the other has not; each notices the other's loss after a while. What was not ordered is lost, or comes in the next view.
+Within a view, both members receive the same messages in one order. When the cable is cut, the node that orders the
+messages may have received more than the other. Each notices the loss of the other after a while. A message that was not
+ordered yet is lost, or is delivered in the next view.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ TOKEN_NS = SECOND
 
 
 class Group:
+    """Orders and delivers the messages of the two nodes, and forms their views."""
+
     def __init__(self, world: World, luck: random.Random) -> None:
         self._world, self._luck = world, luck
         self.nodes: tuple[Node, ...] = ()
         self.is_linked = True
-        self.first = 0  # which of them orders the messages
+        self.first = 0  # the index of the node that orders the messages
         self._counter = 0
         self._is_together = False  # both were in the last view
 
@@ -35,7 +38,7 @@ class Group:
     def _order(self, sender: Node, view: int, life: int, data: bytes) -> None:
         if sender.life != life:
             return
-        if sender.view != view:  # too late for it
+        if sender.view != view:  # the view in which it was sent is over
             self._leave_over(sender, data)
             return
         if not sender.is_both:
@@ -45,11 +48,12 @@ class Group:
         if self.is_linked or sender is self.nodes[self.first]:
             self._bring(sender, sender, data)
             if other.is_running and other.view == view:
-                self._bring(other, sender, data)  # which keeps it back while the cable is cut
+                self._bring(other, sender, data)  # held back while the cable is cut
             return
         self._world.after(TOKEN_NS, lambda: self._order(sender, view, life, data))  # it waits for the next view
 
     def _leave_over(self, sender: Node, data: bytes) -> None:
+        """Either resend a message in the new view or lose it, at random."""
         message = decode(data)
         if self._luck.random() < 0.5:
             self.send(sender, message)
@@ -62,7 +66,7 @@ class Group:
         )
 
     def _deliver(self, node: Node, event: MessageHeard | Viewed | NotSent, *, is_far: bool = False) -> None:
-        """One after the other. What `is_far` may be lost on the way when the cable is cut."""
+        """Deliver an event after the earlier ones. If it `crosses_cable`, it may be lost when the cable is cut."""
         node.due = at = max(node.due, self._world.now + self._luck.randint(0, 3_000_000))
         life, number = node.life, node.next_arrival()
 
@@ -70,14 +74,17 @@ class Group:
             if node.life != life:
                 return
             if is_far and (node.held or number >= node.lost_from):
-                node.held.append(event)  # it is sent again if the cable is mended before anybody has noticed
+                node.held.append(event)  # it is resent if the cable is restored before the cut is noticed
             else:
                 node.happens(event)
 
         self._world.at(at, arrive)
 
     def changed(self, *, is_noticed_at_once: bool = False) -> None:
-        """A process has begun or ended, or the cable was cut or mended. A process that ends is noticed at once, a lost node is not."""
+        """React when a process has started or exited, or the cable was cut or restored.
+
+        The exit of a process is noticed at once. The loss of a node is noticed only after the token timeout.
+        """
         if not self.is_linked:
             late = self.nodes[1 - self.first]
             late.lost_from = min(late.lost_from, late.arrivals - self._luck.randint(0, 2))

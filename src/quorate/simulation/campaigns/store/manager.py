@@ -1,6 +1,8 @@
-"""What the managers of the two nodes do for the store: the side that goes on has the other fenced, and says so.
+"""A model of what the managers of the two nodes do for the store: the survivor has its peer fenced, and reports that to
+the store.
 
-After a cut, both may order it; who is first, wins. With `waits_for_all`, a node that has booted does nothing until it has seen the other.
+After a cable cut, both nodes may request fencing, and the first one wins. With `waits_for_all`, a node that has booted
+does nothing until it has seen its peer.
 """
 
 from __future__ import annotations
@@ -18,34 +20,34 @@ NOTICED_NS = 1500 * MILLISECOND
 
 
 class Managers:
-    """The managers of both nodes, as far as the store needs them. `is_fencing`: False while the fence device does not work."""
+    """The managers of both nodes, as far as the store needs them."""
 
     def __init__(self, pair: Pair, world: World, luck: random.Random, *, waits_for_all: bool) -> None:
         self._pair, self._world, self._luck = pair, world, luck
         self._waits_for_all = waits_for_all
-        self.is_fencing = True
-        self._has_seen: dict[str, str] = {}  # the boot of a node -> the newest boot of the other that it has seen
+        self.is_fencing = True  # False while the fence device is broken
+        self._has_seen: dict[str, str] = {}  # boot of a node -> the newest boot of its peer that it has seen
         self.returns_after_ns = (4 * SECOND, 20 * SECOND)
         self.is_rebooting = True
 
     def changed(self) -> None:
-        """The power of a node, or the cable."""
+        """React when a node was powered on or off, or the cable was cut or restored."""
         for node in self._pair.nodes:
             node.later(NOTICED_NS + self._luck.randint(0, 500) * MILLISECOND, functools.partial(self._look, node))
 
     def left(self, node: Node) -> None:
-        """Takes note that a node has ended its services and said good-bye. Nobody fences it."""
+        """Record that a node has stopped its services and left cleanly. It is not fenced."""
         other = node.peer
         if other.is_on and self._pair.group.is_linked:
             self._tell(other, ManagerKnows(boot=node.boot, has_left=True, may_take_over=True))
 
     def confirmed(self, node: Node) -> None:
-        """A person says that the other one is off."""
+        """Confirm on this node, as an operator, that its peer is off."""
         if not self._is_barred(node):
             self._tell(node, ManagerKnows(boot=node.known.boot, is_off=True, may_take_over=True))
 
     def _is_barred(self, node: Node) -> bool:
-        """A person has given its values up, and sees to it that it does not go on alone."""
+        """Return whether an operator has given up this node's values, and therefore keeps it from continuing alone."""
         return node.store is not None and node.store.disk in self._pair.checks.barred
 
     def _sees(self, node: Node) -> bool:
@@ -59,7 +61,7 @@ class Managers:
             return
         known = node.known
         if known.is_off and (not other.is_on or known.boot != other.boot):
-            return  # it is done
+            return  # the peer has already been fenced
         seen = self._has_seen.get(node.boot, "")
         if self._waits_for_all and not seen:
             return

@@ -1,4 +1,12 @@
-"""Planted bugs in the store: each must be caught."""
+"""Mutants (deliberate bugs) of the two-node store. The store simulation must catch each of them.
+
+Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. The
+descriptions use these terms:
+- crew: the in-sync replica set, whose generation grows with each change.
+- meeting: the synchronisation of the two nodes, from the "source" to the "joiner".
+- unbroken: the node knows that it has missed no acknowledged change.
+- step aside: a node stops serving, so that its peer may continue alone.
+"""
 
 from __future__ import annotations
 
@@ -275,7 +283,9 @@ def watch_before_commit() -> list[Any]:
             self._out.append(Early(tuple(events)))
 
     def handled(self: Store, event: Any, now: int) -> list[Any]:
-        """Handles an event without a word of gaps between changes. Only a change that never counts shall show."""
+        """Handle an event without reporting gaps between changes, so that only a change that is never committed is
+        detected.
+        """
         effects = [effect for effect in handle(self, event, now) if type(effect) is not Changed]
         return [
             each for effect in effects for each in ((StartedAnew(), effect) if isinstance(effect, Early) else (effect,))

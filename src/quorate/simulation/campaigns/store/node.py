@@ -1,4 +1,8 @@
-"""One of the two simulated nodes: its power, the store's process, the mark in its run directory, and what its manager says."""
+"""One of the two simulated store nodes: its power, its disk, the store process, and what its manager reports.
+
+The node also holds the `UnbrokenMark`, a marker in the run directory that survives a restart of the process but not a
+reboot.
+"""
 
 from __future__ import annotations
 
@@ -22,14 +26,15 @@ from quorate.simulation.world import World
 from . import parts
 from .parts import Pair
 
-# A disk that the store writes to. A write under way is lost or kept whole, and those behind it are lost with it.
+# The disk that the store writes to. A write in flight is either kept whole or lost, and all later writes are lost with
+# it.
 
 
 Answered = Callable[[Saved | NotSaved], None]
 
 
 class File(msgspec.Struct):
-    """A whole image, and what was appended to it."""
+    """A full snapshot, and the records that were appended to it."""
 
     image: Image = Image()
     records: list[Record] = msgspec.field(default_factory=list)
@@ -39,17 +44,14 @@ Write = tuple[Save | Replace, File, Answered]
 
 
 class Disk:
-    """The disk of a store.
-
-    `identity`: of a replaced disk it is another one. `fails`: so many of the next writes. `hangs_until`: nothing is answered before.
-    """
+    """The disk of a store. A replacement disk has another `identity`."""
 
     def __init__(self, identity: str, world: World, luck: random.Random) -> None:
         self.identity, self._world, self._luck = identity, world, luck
         self.file = File()
-        self.fails = 0
-        self.hangs_until = 0
-        self._is_torn = False  # after an error, until all is written anew
+        self.fails = 0  # this many of the next writes fail
+        self.hangs_until = 0  # no write completes before this time
+        self._is_torn = False  # set after an error, until the whole file is rewritten
         self._under_way: list[Write] = []
 
     def load(self) -> Image:
@@ -70,9 +72,10 @@ class Disk:
 
     def _finish(self, write: Write) -> None:
         if not self._under_way or self._under_way[0] is not write:
-            return  # its process has ended
+            return  # the process that wrote it has exited
         if self._world.now < self.hangs_until:
-            self._begin(min(self.hangs_until - self._world.now, 250 * MILLISECOND))  # it may be mended earlier
+            # the hang may be healed earlier
+            self._begin(min(self.hangs_until - self._world.now, 250 * MILLISECOND))
             return
         effect, file, answered = self._under_way.pop(0)
         if self._under_way:
@@ -92,7 +95,7 @@ class Disk:
             file.records += effect.records
 
     def cut(self) -> None:
-        """The process ends: of what was under way, the first few may be kept."""
+        """Drop the writes in flight when the process dies. The first few of them may be kept."""
         for effect, file, _ in self._under_way[: self._luck.randint(0, len(self._under_way))]:
             if self._is_torn or self._world.now < self.hangs_until:
                 break
@@ -107,7 +110,7 @@ RESTART_NS = 300 * MILLISECOND
 
 
 class InjectedFault(Exception):
-    """An error in the store's own code."""
+    """A simulated bug in the store's own code."""
 
 
 def _raise_fault(*_: object) -> None:
@@ -115,8 +118,10 @@ def _raise_fault(*_: object) -> None:
 
 
 class Node:
-    """`life` grows with each process. `arrivals`, `lost_from`, `held`, `due`, `view`, `is_both` belong to the group (`group.Group`).
-    `troubled_at`, `has_trouble`: when something other than the loss of its peer last happened to it, and whether that lasts."""
+    """One node with its store process.
+
+    `arrivals`, `lost_from`, `held`, `due`, `view` and `is_both` are maintained by `group.Group`.
+    """
 
     def __init__(self, name: str, pair: Pair) -> None:
         self.name, self._pair, self._world = name, pair, pair.world
@@ -124,21 +129,21 @@ class Node:
         self.disk = Disk(f"disk-{name}", pair.world, pair.luck)
         self.is_on = self.is_running = False
         self.is_paused = False
-        self.boot_number = self.life = 0
+        self.boot_number = self.life = 0  # `life` changes whenever a process starts or exits
         self.store: Store | None = None
         self.mark: UnbrokenMark | None = None
-        self.known = ev.ManagerKnows()  # by the manager
+        self.known = ev.ManagerKnows()  # what the manager knows about the peer
         self.has_left = self._is_coming = False
-        self.troubled_at = 0
-        self.has_trouble = True  # until it is open again
+        self.troubled_at = 0  # the time of its last fault other than the loss of its peer
+        self.has_trouble = True  # that fault lasts until the store is open again
         self.arrivals = self.due = 0
         self.lost_from = NOTHING_LOST
         self.held: list[ev.Event] = []
         self.view, self.is_both = 0, False
         self._backlog: list[ev.Event] = []
         self._is_busy = False
-        self.fails_in = ""  # "entry": the next entry that it applies; "event": the next event
-        self._fault: tuple[str, Crew] | None = None  # in the run directory
+        self.fails_in = ""  # where to raise: "entry" (the next applied entry) or "event" (the next event)
+        self._fault: tuple[str, Crew] | None = None  # the crash record in the run directory
 
     @property
     def peer(self) -> parts.Node:
@@ -165,7 +170,7 @@ class Node:
         self.begin()
 
     def later_on(self, delay: int) -> None:
-        """Once, however often it is asked."""
+        """Power the node on after a delay. Repeated calls schedule only one boot."""
         if not self._is_coming:
             self._is_coming = True
             self._world.after(delay, self.switch_on)
@@ -179,7 +184,7 @@ class Node:
             self._pair.manager.changed()
 
     def begin(self) -> None:
-        """The store's process."""
+        """Start the store process."""
         if self.is_running or not self.is_on:
             return
         self.life += 1
@@ -214,7 +219,7 @@ class Node:
         self.later(RESTART_NS, self.begin)
 
     def later(self, delay: int, do: Callable[[], None]) -> None:
-        """Unless the node loses its power meanwhile."""
+        """Call `action` after a delay, unless the node loses power meanwhile."""
         boot = self.boot_number
         self._world.after(delay, lambda: do() if self.is_on and self.boot_number == boot else None)
 
@@ -235,13 +240,17 @@ class Node:
             self._world.after(TICK_NS, lambda: self._tick(life))
 
     def tell(self) -> None:
-        """What the manager knows arrives a little later."""
+        """Pass what the manager knows to the store, after a short delay."""
         life = self.life
         delay = self._luck.randint(1, 400) * MILLISECOND
         self._world.after(delay, lambda: self.happens(self.known) if self.life == life else None)
 
     def happens(self, event: ev.Event) -> None:
-        """One after the other: what a client asks because of an answer comes behind the effects that go with it."""
+        """Pass an event to the store, one at a time.
+
+        A request that a client sends in reaction to a reply is handled after the other effects that came with that
+        reply.
+        """
         if self.store is None:
             return
         if self.is_paused or self._is_busy:
@@ -291,7 +300,7 @@ class Node:
         return isinstance(self.store, DisabledStore)
 
     def enable_store(self) -> None:
-        """A person installs a release without the error, and reloads."""
+        """Install a release without the bug and reload, as an operator does."""
         self.fails_in, self._fault = "", None
         if self.is_disabled:
             self.replace_process()

@@ -1,4 +1,8 @@
-"""What the parts of the simulated pair know of each other."""
+"""The interfaces through which the parts of the store simulation use each other.
+
+Each protocol is implemented and documented by the class of the same name in `node`, `group`, `manager`, `checks`,
+`client` or `run`.
+"""
 
 from __future__ import annotations
 
@@ -15,24 +19,24 @@ from quorate.simulation.world import World
 
 
 class Node(Protocol):
-    """See `node.Node`."""
+    """A simulated node with its store process. See `node.Node`."""
 
     name: str
     is_on: bool
     is_running: bool
     is_paused: bool
     has_left: bool
-    life: int
+    life: int  # changes whenever the store process starts or exits
     store: Store | None
-    known: ev.ManagerKnows
-    troubled_at: int
-    has_trouble: bool
-    arrivals: int
-    due: int
-    lost_from: int
-    held: list[ev.Event]
-    view: int
-    is_both: bool
+    known: ev.ManagerKnows  # what the manager knows about the peer
+    troubled_at: int  # the time of its last fault other than the loss of its peer
+    has_trouble: bool  # whether that fault still lasts
+    arrivals: int  # the number of events that the group layer has scheduled for it
+    due: int  # the time at which the last of them arrives
+    lost_from: int  # from this number on, events are held back by a cable cut
+    held: list[ev.Event]  # the events that are held back
+    view: int  # the number of its view; 0: none
+    is_both: bool  # whether both nodes are in that view
 
     @property
     def peer(self) -> Node: ...
@@ -50,6 +54,8 @@ class Node(Protocol):
 
 
 class Group(Protocol):
+    """The group layer, which orders the messages of the two nodes."""
+
     is_linked: bool
 
     def changed(self, *, is_noticed_at_once: bool = False) -> None: ...
@@ -57,16 +63,20 @@ class Group(Protocol):
 
 
 class Managers(Protocol):
+    """The cluster managers, which fence a lost node and report that to the store."""
+
     def changed(self) -> None: ...
 
 
 class Checks(Protocol):
-    acknowledged: int
-    answered: int
-    barred: set[str]
-    ends: dict[int, int]
-    owners: dict[int, tuple[Node, str]]
-    lease_of: dict[bytes, int]
+    """The checker of the store's invariants."""
+
+    acknowledged: int  # the number of acknowledged log entries
+    answered: int  # the highest revision that any client has seen
+    barred: set[str]  # disks that were given up, and may not continue alone
+    ends: dict[int, int]  # the earliest time at which each lease may expire
+    owners: dict[int, tuple[Node, str]]  # the node and the boot that own each lease
+    lease_of: dict[bytes, int]  # the lease to which a key is attached
 
     def begun(self, node: Node) -> None: ...
     def gives_up(self, node: Node) -> None: ...
@@ -76,7 +86,9 @@ class Checks(Protocol):
 
 
 class Client(Protocol):
-    believes: dict[str, str]
+    """The programs that use the store on one node."""
+
+    believes: dict[str, str]  # the claims (named locks) that were granted to the node -> its boot then
 
     def begin(self) -> None: ...
     def restore(self) -> None: ...
@@ -84,6 +96,8 @@ class Client(Protocol):
 
 
 class Pair(Protocol):
+    """The whole simulation: two nodes and everything around them."""
+
     world: World
     luck: random.Random
 

@@ -1,4 +1,7 @@
-"""One seed: two nodes with a store and its clients, and faults in rounds. Between the rounds all is mended, and the store must open."""
+"""One run of the store simulation: two nodes with a store and its clients, under rounds of faults.
+
+After each round all faults are healed, and the store must open (serve requests) again.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,12 @@ from .manager import Managers
 from .node import BOOT_NS, NOTHING_LOST, Node
 
 OPEN_NS = 10 * SECOND
-ALONE_NS = 25 * SECOND  # for the loss to be noticed, the fencing, and a boot
+ALONE_NS = 25 * SECOND  # time to notice the loss, to fence, and to boot
 
 
 class StoreOutcome(msgspec.Struct):
+    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+
     seed: int
     virtual_s: float = 0.0
     digest: int = 0
@@ -36,6 +41,8 @@ Act = Callable[["Pair", Node], str]
 
 
 class Pair:
+    """Two store nodes with their group layer, managers, clients and checker."""
+
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.world, self.luck = World(seed), random.Random(f"{seed}/store")
         self.group = Group(self.world, self.luck)
@@ -50,6 +57,7 @@ class Pair:
         self._round = 0
 
     def run(self, acts: Mapping[str, Act], single: frozenset[str]) -> StoreOutcome:
+        """Run the seed. `single` names the scenarios that are single faults, after which one node must keep serving."""
         try:
             for node in self.nodes:
                 self.world.after(self.luck.randint(0, 3000) * MILLISECOND, node.switch_on)
@@ -85,7 +93,7 @@ class Pair:
             self.world.run_until(self.world.now + SECOND)
 
     def soon(self, delay: int, act: Callable[[], None]) -> None:
-        """Part of an act: it does not come once all is mended."""
+        """Schedule a later step of a scenario. It is dropped if the faults are healed before then."""
         number = self._round
         self.world.after(delay, lambda: act() if self._round == number else None)
 
@@ -102,7 +110,10 @@ class Pair:
             self.manager.changed()
 
     def _settle(self, what: str) -> None:
-        """Both nodes are up, and no fencing is under way, before the time for the store begins."""
+        """Wait until the store is open on both nodes.
+
+        The time limit starts only when both nodes are up and no fencing is in flight.
+        """
         up_since = self.world.now
         while True:
             states = [node.store.mode.value if node.store is not None else "" for node in self.nodes]
@@ -118,7 +129,8 @@ class Pair:
                         node.later_on(self.luck.randint(*BOOT_NS))
                     elif not node.is_running and node.has_left:
                         node.begin()
-            if self.world.now - up_since > OPEN_NS + 2 * SECOND:  # the loss of the last view may have to be noticed
+            # the loss of the last view may still have to be noticed
+            if self.world.now - up_since > OPEN_NS + 2 * SECOND:
                 raise Violation("does-not-open", f"{what}: {self._states()}")
             self.world.run_until(self.world.now + 250 * MILLISECOND)
 

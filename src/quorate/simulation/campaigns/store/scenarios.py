@@ -1,4 +1,8 @@
-"""What happens to the two nodes. Each returns what it did, for the trace."""
+"""Fault scenarios of the store simulation. Each acts on `node` or its peer, and returns a summary for the trace.
+
+`crew` is the in-sync replica set: the disks that hold all values. In a "meeting" the two nodes synchronise their
+stores. A claim is a named lock under which a job runs.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,8 @@ if TYPE_CHECKING:
     from .node import Node
     from .run import Act, Pair
 
-COMMANDS_NS = 10 * SECOND  # so long a command may run under a claim when its node has left (`tools/store/holding`)
+# a command may keep running under a claim for this long after its node has left (`tools/store/holding`)
+COMMANDS_NS = 10 * SECOND
 
 
 def power(pair: Pair, node: Node) -> str:
@@ -23,7 +28,7 @@ def power(pair: Pair, node: Node) -> str:
 
 
 def power_both(pair: Pair, node: Node) -> str:
-    """One of them comes back, and perhaps the other much later."""
+    """Cut the power of both nodes. One of them comes back, and the other perhaps much later."""
     gap = pair.luck.choice((0, 50, 2000, 6000))
     node.power_off()
     pair.soon(gap * MILLISECOND, node.peer.power_off)
@@ -38,7 +43,7 @@ def cable(pair: Pair, node: Node) -> str:
 
 
 def flap(pair: Pair, node: Node) -> str:
-    """Nobody is fenced in so short a time."""
+    """Cut the cable several times, each time too briefly for a node to be fenced."""
     at = 0
     times = pair.luck.randint(1, 4)
     for _ in range(times):
@@ -80,16 +85,17 @@ def freeze(pair: Pair, node: Node) -> str:
 
 
 def hang_killed(pair: Pair, node: Node) -> str:
-    """A store hangs, and after 3 s the supervisor kills it."""
+    """Hang the store process. The supervisor kills it after 3 s."""
     node.pause(60 * SECOND)
     node.later(3 * SECOND, node.replace_process)
     return "its process hangs"
 
 
 def leave(pair: Pair, node: Node) -> str:
-    """A node leaves the cluster: it stays up, and its services have ended.
+    """Let a node leave the cluster. It stays up, and its services have stopped.
 
-    If its process stands still, it does not say so in time, and the other waits for it.
+    This is skipped if its process is paused, because it would not announce its departure in time, and the peer would
+    wait for it.
     """
     if node.is_paused:
         return "cannot leave"
@@ -100,7 +106,7 @@ def leave(pair: Pair, node: Node) -> str:
 
 
 def leave_store(pair: Pair, node: Node) -> str:
-    """A person takes a node out of the store. It takes part again later, in the same boot."""
+    """Take a node out of the store as an operator does. It rejoins later in the same boot."""
     if node.is_paused:
         return "cannot leave the store"
     node.happens(StoreLeaves(is_store=True))
@@ -110,7 +116,7 @@ def leave_store(pair: Pair, node: Node) -> str:
 
 
 def restore(pair: Pair, node: Node) -> str:
-    """A backup is restored while all goes on. Something else may happen at the same time."""
+    """Restore a backup during normal operation. Another scenario may overlap with it."""
     pair.clients[node.name].restore()
     return "restores a backup"
 
@@ -122,7 +128,7 @@ def no_fencing(pair: Pair, node: Node) -> str:
 
 
 def stays_off(pair: Pair, node: Node) -> str:
-    """Later the other one loses its power, too, and this one alone comes back: with old data."""
+    """Cut the power of a node, and later that of its peer. Only the first node comes back, with stale data."""
     pair.manager.is_rebooting = False
     node.power_off()
     delay = pair.luck.randint(4, 14) * SECOND
@@ -132,7 +138,10 @@ def stays_off(pair: Pair, node: Node) -> str:
 
 
 def new_disk(pair: Pair, node: Node) -> str:
-    """The other one is open alone by then; else its data are gone with the disk."""
+    """Cut the power of a node and give it an empty disk.
+
+    The disk is replaced only if the peer is serving alone by then. Otherwise the data would be lost with the disk.
+    """
     node.power_off()
 
     def replace() -> None:
@@ -153,10 +162,10 @@ def new_disk(pair: Pair, node: Node) -> str:
 
 
 def swapped_disk(pair: Pair, node: Node) -> str:
-    """A node that has gone on alone loses its disk, and only the other's older one is there.
+    """Take away the disk of a node that has continued alone, so that only the peer's older disk is left.
 
-    Later the lost disk is found. It is put back unless the new one has its place by then. The last disk with values is not taken away: two
-    empty disks begin another store.
+    Later the lost disk is found, and is put back unless the new disk has joined by then. The last disk with values is
+    never taken away, because two empty disks would begin a new store.
     """
     if not _other(pair, node).disk.load().crew.disks:
         return "has the only disk with values"
@@ -181,7 +190,9 @@ def swapped_disk(pair: Pair, node: Node) -> str:
 
 
 def short_reign(pair: Pair, node: Node) -> str:
-    """Many changes are under way at this node when the cable is cut. The other one goes on alone, for a moment."""
+    """Cut the cable while many changes are in flight on this node. The peer continues alone for a moment, and then
+    loses power.
+    """
     pair.clients[node.name].hurry(12)
     pair.soon(pair.luck.randint(2, 9) * MILLISECOND, lambda: _cut(pair))
     other, times = node.peer, 800
@@ -199,7 +210,7 @@ def short_reign(pair: Pair, node: Node) -> str:
 
 
 def leave_alone(pair: Pair, node: Node) -> str:
-    """A node that is alone leaves. Its services still stop when the other one comes back."""
+    """Let a node that is alone leave the cluster. Its services are still stopping when the peer comes back."""
     _loses_its_peer(pair, node)
     node.happens(StoreLeaves())
     node.peer.switch_on()
@@ -211,7 +222,7 @@ def leave_alone(pair: Pair, node: Node) -> str:
 
 
 def hang_alone(pair: Pair, node: Node) -> str:
-    """A node that is alone hangs for longer than the leases of its programs last."""
+    """Hang the disk of a node that is alone, for longer than the leases of its clients last."""
     _loses_its_peer(pair, node)
     pair.clients[node.name].forget_lease()
     hung = hang(pair, node, 15)
@@ -220,7 +231,10 @@ def hang_alone(pair: Pair, node: Node) -> str:
 
 
 def late_word(pair: Pair, node: Node) -> str:
-    """The other one has gone on alone. Both were off since, and it comes back last, just as a person gives its values up."""
+    """Accept the loss of the peer's values just as the peer comes back.
+
+    The peer had continued alone. Both nodes have been off since, and the peer boots last.
+    """
     other = _other(pair, node)
     _loses_its_peer(pair, other)
     other.power_off()
@@ -231,7 +245,8 @@ def late_word(pair: Pair, node: Node) -> str:
         pair.world.run_until(pair.world.now + 5 * MILLISECOND)
         store = node.store
         if store is not None and store.mode is Mode.MEETING and node.disk.hangs_until < pair.world.now:
-            node.disk.hangs_until = pair.world.now + 4 * SECOND  # so the meeting takes long enough for a person
+            # make the meeting last long enough for an operator to act
+            node.disk.hangs_until = pair.world.now + 4 * SECOND
             node.troubled_at = node.disk.hangs_until
         if store is not None and store.mode is Mode.MEETING and store.known.may_take_over:
             node.happens(AcceptLoss(at_ms=_time_ms(pair)))
@@ -240,7 +255,7 @@ def late_word(pair: Pair, node: Node) -> str:
 
 
 def leave_meeting(pair: Pair, node: Node) -> str:
-    """The other one has gone on alone, and its disk hangs while it writes the crew of both."""
+    """Let a node leave while its peer, which had continued alone, hangs in writing the replica set of both disks."""
     other = _other(pair, node)
     _loses_its_peer(pair, other)
     node.switch_on()
@@ -254,7 +269,7 @@ def leave_meeting(pair: Pair, node: Node) -> str:
 
 
 def lost_disk(pair: Pair, node: Node) -> str:
-    """Both were off, and the disk of the other one is lost for good: a person accepts the loss."""
+    """Power off both nodes and lose the peer's disk for good. An operator accepts the loss."""
     other = _other(pair, node)
     pair.manager.is_rebooting = False
     node.power_off()
@@ -269,7 +284,7 @@ def lost_disk(pair: Pair, node: Node) -> str:
 
 
 def found_disk(pair: Pair, node: Node) -> str:
-    """The other one has gone on alone, and is lost. A person gives its values up. Later it comes back all the same."""
+    """Lose the peer after it has continued alone. An operator gives up its values, but later it comes back anyway."""
     other = _other(pair, node)
     _loses_its_peer(pair, other)
     other.power_off()
@@ -277,7 +292,7 @@ def found_disk(pair: Pair, node: Node) -> str:
     _wait(pair, 4)
     is_blank = (
         node.store is not None and not node.store.log.crew.disks
-    )  # it would begin another store, which never joins the first
+    )  # a blank disk would begin a new store, which never joins the first one
     if is_blank or not _accepts_loss(pair, node):
         return "has lost nothing"
     _wait(pair, 2)
@@ -287,12 +302,12 @@ def found_disk(pair: Pair, node: Node) -> str:
 
 
 def comes_back(pair: Pair, given_up: Node) -> None:
-    """While the other one runs, as `quorate store accept-loss` asks for."""
+    """Boot the node that was given up while its peer runs, as `quorate store accept-loss` requires."""
     given_up.switch_on()
 
 
 def _accepts_loss(pair: Pair, node: Node) -> bool:
-    """A person tries it."""
+    """Try to accept the loss of the peer's values as an operator does. Return whether the store allows it."""
     other = _other(pair, node)
     if not other.is_on:
         pair.manager.confirmed(node)
@@ -306,12 +321,15 @@ def _accepts_loss(pair: Pair, node: Node) -> bool:
 
 
 def broken_meeting(pair: Pair, node: Node) -> str:
-    """A node loses its power just when a disk has got another crew. The other one goes on if it may. Then this one is there alone."""
+    """Cut the power of a node just when a disk has got a new replica set.
+
+    The peer continues if it may. Then the peer loses power, and this node comes back alone.
+    """
     other = _other(pair, node)
     if pair.luck.random() < 0.7:
         _loses_its_peer(pair, node)
         other.switch_on()
-        other.end()  # the managers meet first
+        other.end()  # let the managers meet before the stores do
         _wait(pair, 3)
         other.begin()
     else:
@@ -332,7 +350,7 @@ def broken_meeting(pair: Pair, node: Node) -> str:
 
 
 def _await_crews(pair: Pair, changes: int) -> None:
-    """Waits until a disk has got another crew `changes` times, at most for 2 s."""
+    """Wait until the replica set on a disk has changed `changes` times, but for at most 2 s."""
     crews = {node.name: node.disk.load().crew for node in pair.nodes}
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)
@@ -344,7 +362,7 @@ def _await_crews(pair: Pair, changes: int) -> None:
 
 
 def quick_boot(pair: Pair, node: Node) -> str:
-    """Nobody has fenced it by then, so no device will ever say that it was off."""
+    """Reboot a node before it can be fenced, so that no fence device will ever report that it was off."""
     node.power_off()
     node.switch_on()
     node.end()
@@ -353,7 +371,7 @@ def quick_boot(pair: Pair, node: Node) -> str:
 
 
 def hang_cut(pair: Pair, node: Node) -> str:
-    """The other one has gone on without it by then."""
+    """Hang a node's disk, and cut the cable when the peer has already continued without it."""
     hung = hang(pair, node, 8)
     pair.soon(pair.luck.randint(6500, 8500) * MILLISECOND, lambda: _cut(pair))
     _wait(pair, 9)
@@ -361,14 +379,16 @@ def hang_cut(pair: Pair, node: Node) -> str:
 
 
 def hang_leave(pair: Pair, node: Node) -> str:
-    """A node hangs and leaves. Its commands have run on under their claims meanwhile."""
+    """Hang a node's disk and let the node leave. Its commands have kept running under their claims meanwhile."""
     hung = hang(pair, node, 35)
     _wait(pair, 22)
     return f"{hung}; it {leave(pair, node)}"
 
 
 def exception(pair: Pair, node: Node) -> str:
-    """The store raises while it applies an entry, or at the end of any event. Its jobs then stop, and release their claims."""
+    """Make the store raise while it applies an entry, or at the end of an event. Its jobs then stop and release their
+    claims.
+    """
     where = node.fails_in = pair.luck.choice(("entry", "entry", "event"))
     _wait(pair, pair.luck.choice((0, 5, 25)))
     return f"its store fails in the next {where}"
@@ -390,7 +410,7 @@ def _wait(pair: Pair, seconds: int) -> None:
 
 
 def _time_ms(pair: Pair) -> int:
-    """The time of day."""
+    """Return the wall clock time in milliseconds."""
     return 1_700_000_000_000 + pair.world.now // MILLISECOND
 
 
@@ -450,6 +470,7 @@ ACTS: dict[str, Act] = {
         exception,
     )
 }
+# The scenarios that are single faults, after which one node must keep serving.
 SINGLE = frozenset(ACTS) - {
     "power-both",
     "no-fencing",

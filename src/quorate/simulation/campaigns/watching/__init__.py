@@ -1,1 +1,3 @@
-"""`quorate simulate --services`: ordinary disturbances of a service, each played with events and with polling only."""
+"""`quorate simulate --services`: everyday disturbances of a service, each simulated once with kernel events and once
+with polling only.
+"""

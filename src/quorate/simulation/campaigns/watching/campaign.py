@@ -1,4 +1,4 @@
-"""Runs many seeds of `quorate simulate --services`."""
+"""The command `quorate simulate --services`: run the service disturbances for many seeds, and print a summary."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""A simulated cluster whose server has processes, and whose kernels report events.
+"""A simulated cluster in which the server resource has processes and the kernels report events.
 
-The node's decision about what survives a stop is the real one (`core/leftovers`).
+The real code (`core/leftovers`) decides which processes a stop must kill. A "gap" is a period in which a service is
+down because of something outside the cluster, such as a manual restart.
 """
 
 from __future__ import annotations
@@ -28,17 +29,17 @@ from .processes import HELPER, OWN_PROGRAMS, ServerProcesses
 ACTION_NS = {
     "monitor": 40 * MILLISECOND,
     "promote": 900 * MILLISECOND,
-}  # fixed, so that both plays of a seed keep their phase
+}  # fixed, so that both runs of a seed stay in phase
 OTHER_NS = 200 * MILLISECOND
 
 
 class WatchedCluster(SimulatedCluster, Observer):
-    """`servers` has the processes of the server by node. `refusals` has the exit codes of actions that meet a gap, by node, resource and
-    operation."""
+    """The cluster of one run of `quorate simulate --services`."""
 
     def __init__(self, world: World, plan: Plan) -> None:
         self.plan = plan
-        self.servers: dict[str, ServerProcesses] = {}
+        self.servers: dict[str, ServerProcesses] = {}  # the server's processes, by node
+        # (node, resource, operation) -> exit code during a gap
         self.refusals: dict[tuple[str, str, str], int] = {}
         nodes = tuple((name, number + 1, 1) for number, name in enumerate(plan.names))
         is_pair = plan.size == 2
@@ -70,7 +71,7 @@ class WatchedCluster(SimulatedCluster, Observer):
             self.world.after(delay, partial(self.nodes[node].learns, event))
 
     def start_by_hand(self, node: str, resource: str, former: RunningService) -> None:
-        """Start a service outside the cluster, unless it runs on this node already."""
+        """Start a service outside the cluster, unless it already runs on this node."""
         machine = self.nodes[node].machine
         if resource not in machine.services:
             self.world.note(node, f"{resource} is started by hand")
@@ -114,7 +115,9 @@ class _Runner(SimulatedRunner):
         super()._ends(effect, running, boot, outcome)
 
     def _stop(self, server: ServerProcesses) -> int:
-        """Run the agent's stop, kill what belongs to the service, and return the exit code that the cluster gets."""
+        """Run the agent's stop, kill the processes that belong to the service, and return the exit code that the
+        cluster gets.
+        """
         had_helper = HELPER in server.processes
         server.run_stop()
         own = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)

@@ -1,4 +1,8 @@
-"""What administrators, packages and crashes do to a service on the node that serves it."""
+"""The disturbances that administrators, package upgrades and crashes cause to a service on its node.
+
+Most of them open a "gap": a period of `Plan.gap_ns` in which the service is down and some agent actions fail.
+`Refusals` maps (resource, operation) to the exit code of such an action.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ Refusals = Mapping[tuple[str, str], int]
 
 
 def restart(cluster: WatchedCluster, node: str, refusals: Refusals | None = None) -> None:
-    """Stop the server by hand, and start it after the gap if its files are mounted on this node."""
+    """Stop the server by hand, and start it by hand after the gap."""
     machine = cluster.nodes[node].machine
     former = machine.services[SERVER]
     cluster.servers.pop(node)
@@ -27,19 +31,19 @@ def restart(cluster: WatchedCluster, node: str, refusals: Refusals | None = None
 
 
 def upgrade(cluster: WatchedCluster, node: str) -> None:
-    """Restart the server as a package does. Its program is missing during the gap."""
+    """Restart the server as a package upgrade does. Its program is missing during the gap."""
     restart(cluster, node, {(SERVER, "start"): OCF_NOT_INSTALLED, (SERVER, "monitor"): OCF_NOT_INSTALLED})
 
 
 def restart_interface(cluster: WatchedCluster, node: str) -> None:
-    """Remove the interface for the gap. It comes back without the address."""
+    """Remove the network interface during the gap. It comes back without the address."""
     cluster.dies(node, ADDRESS)
     cluster.report(node, ServiceNews(about="address", name=IP))
     _open_gap(cluster, node, {(ADDRESS, "start"): OCF_UNCONFIGURED}, lambda: None)
 
 
 def remount(cluster: WatchedCluster, node: str) -> None:
-    """Unmount the server's files for the gap. Without them its agent can neither stop nor start it."""
+    """Unmount the server's files during the gap. Without them its agent can neither stop nor start it."""
     former = cluster.nodes[node].machine.services[MOUNT]
     cluster.dies(node, MOUNT)
     cluster.report(node, ServiceNews(about="mount", name=DIRECTORY))
@@ -48,7 +52,7 @@ def remount(cluster: WatchedCluster, node: str) -> None:
 
 
 def crash(cluster: WatchedCluster, node: str) -> None:
-    """Kill the main process. Its child lives on."""
+    """Kill the main process. Its child survives."""
     cluster.world.note(node, "the server's main process is killed")
     cluster.servers[node].kill(MAIN)
     cluster.report(node, ServiceNews(about="service", name=SERVER, has_crashed=True))
@@ -115,7 +119,9 @@ def change_cib(cluster: WatchedCluster, node: str, section: str, xml: str) -> No
 
 
 def _open_gap(cluster: WatchedCluster, node: str, refusals: Refusals, close: Callable[[], None]) -> None:
-    """Let actions fail until the gap ends. Whoever began it finishes the job then, unless the machine was fenced."""
+    """Make actions fail until the gap ends. Then call `close` to finish the outside operation, unless the machine was
+    fenced.
+    """
     machine = cluster.nodes[node].machine
     boot = machine.boot
     cluster.refusals = {(node, *action): rc for action, rc in refusals.items()}

@@ -1,4 +1,8 @@
-"""Mutants of the rules for events and for what survives a stop. `quorate simulate --services` has to catch each."""
+"""Mutants (deliberate bugs) of the rules for service events and for processes that survive a stop.
+
+`quorate simulate --services` must catch each of them. A "gap" is a period in which a service is down on purpose, for
+example during a manual restart. Each decorator gives a description and the disturbances that expose the bug.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""What one seed plays: a group of an address, a mount and a server, and one disturbance of it."""
+"""The plan of one seed of `quorate simulate --services`: a group of an address, a mount and a server, and one
+disturbance of it.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +16,7 @@ ADDRESS, MOUNT, SERVER = "address", "mount", "server"
 GROUP = (ADDRESS, MOUNT, SERVER)
 IP, DIRECTORY = "10.0.0.100", "/srv"
 HOME = "n1"
+# The disturbances that take a service down on purpose for a while (a "gap").
 GAP_ACTS = ("restart", "upgrade", "interface-restart", "remount", "primary-restart")
 ACTS = (
     *GAP_ACTS,
@@ -29,29 +32,23 @@ SHAPES = ("daemon", "wrapper", "supervised", "interpreter")
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """The draw of one seed.
+    """The random choices of one seed."""
 
-    `shape` names the server's processes (`processes.py`). `threshold` is 0 if there is none.
-    `phase_ns` is the time from the quiet cluster to the disturbance, and `gap_ns`
-    how long the disturbance lasts. `has_failed_before`: the server has crashed once already. `knows_exits`: the kernel reveals how a
-    process has exited. `event_delays` has one entry for each copy of an event, and none if events are lost. `full_ns` is how long the
-    directories of the serving node are full. `has_reserve`: the room that it has kept for its state lasts that long."""
-
-    act: str
+    act: str  # the name of the disturbance
     size: int
-    shape: str
+    shape: str  # the layout of the server's processes (see `processes.py`)
     has_helper: bool
-    interval_s: int
-    threshold: int
+    interval_s: int  # the monitor interval
+    threshold: int  # migration-threshold; 0: none
     on_fail: str
     is_sticky: bool
-    has_failed_before: bool
-    knows_exits: bool
-    event_delays: tuple[int, ...]
-    phase_ns: int
-    gap_ns: int
-    full_ns: int
-    has_reserve: bool
+    has_failed_before: bool  # the server has already crashed once
+    knows_exits: bool  # the kernel reveals how a process has exited
+    event_delays: tuple[int, ...]  # one delay for each copy of an event; empty if events are lost
+    phase_ns: int  # the time from the idle cluster to the disturbance
+    gap_ns: int  # the duration of the disturbance
+    full_ns: int  # how long the directories of the serving node are full
+    has_reserve: bool  # the disk space that the node has reserved for its state lasts that long
 
     @property
     def names(self) -> list[str]:
@@ -108,5 +105,6 @@ def draw_plan(seed: int, acts: Sequence[str] = ()) -> Plan:
         full_ns=draw.randint(2, 70) * SECOND if writes_fail else 0,
         has_reserve=not writes_fail or act == "failing-writes" or draw.random() < 0.6,
     )
-    is_slow = draw.random() < 0.1  # a gap can outlast the node's patience only between two monitors that are far apart
+    # A gap can outlast the node's waiting time only between two monitors that are far apart.
+    is_slow = draw.random() < 0.1
     return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if is_slow else plan

@@ -1,4 +1,4 @@
-"""The processes of a simulated server, what its agent sees of them, and what its agent's stop leaves alive."""
+"""The processes of a simulated server: what its agent sees of them, and which of them survive the agent's stop."""
 
 from __future__ import annotations
 
@@ -9,21 +9,24 @@ from quorate.core.leftovers import ServiceProcess
 
 MAIN, CHILD, HELPER = 10, 11, 20
 OWN_PROGRAMS = ("server",)
-_PROGRAMS = {  # of the main process, its child and the helper
+_PROGRAMS = {  # shape -> the programs of the main process, its child and the helper
     "daemon": ("server", "server", "rpcbind"),
     "wrapper": ("dash", "java", "java"),  # a start script that does not `exec`
-    "supervised": ("dash", "server", "dash"),  # as mysqld_safe
+    "supervised": ("dash", "server", "dash"),  # like mysqld_safe
     "interpreter": ("python3", "python3", "python3"),
 }
 
 
 class ServerProcesses(msgspec.Struct, kw_only=True):
-    """The server on one machine. It holds its port and its data while the main process or its child lives. The helper was started with it,
-    and serves others too. `is_visible`: the agent finds the server by its pid file."""
+    """The server on one machine.
+
+    It holds its port and its data while the main process or its child is alive. The helper was started with the server,
+    but serves other programs too.
+    """
 
     shape: str
     processes: dict[int, ServiceProcess]
-    is_visible: bool = True
+    is_visible: bool = True  # the agent finds the server by its pid file
     is_recovering: bool = False
     is_unkillable: bool = False
 
@@ -55,7 +58,7 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
         self.processes[MAIN] = replace(self.processes[MAIN], has_pid_file=True, has_crashed_child=False)
 
     def kill(self, *pids: int) -> None:
-        """End these processes. The node remembers a main process that has exited, and a child without its parent is an orphan."""
+        """Kill these processes. The node remembers a main process that has exited, and its child becomes an orphan."""
         if CHILD in pids and not self.is_unkillable:
             self.processes.pop(CHILD, None)
         if HELPER in pids:

@@ -1,4 +1,7 @@
-"""Plays one seed twice, with events and with polling only, and compares how the two end."""
+"""Run one seed of `quorate simulate --services` twice, with events and with polling only, and compare the results.
+
+A "gap" is the period in which a disturbance keeps the service down.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +29,16 @@ from .plan import GAP_ACTS, GROUP, HOME, SERVER, Plan
 
 LOOK_NS = 500 * MILLISECOND
 FORM_NS = 60 * SECOND
-HEAL_NS = 110 * SECOND  # after the gap and one more monitor
-SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then has to stay on its node
+HEAL_NS = 110 * SECOND  # the time to recover after the gap and one more monitor
+SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then must stay on its node
 SHORT_RESTART_NS = 58 * SECOND  # the same for a server
-TWICE_NS = 15 * SECOND  # until the cluster has ended a second copy that somebody started by hand
-CRASH_NS = 6 * SECOND  # from a crash until the service is served again
-LATER_NS = 8 * SECOND  # by how much events may be slower than polling
+TWICE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
+CRASH_NS = 6 * SECOND  # the longest time from a crash until the service is available again
+LATER_NS = 8 * SECOND  # how much slower than polling the run with events may be
 
 
 class Harm(enum.IntEnum):
-    """The worst that is left at the end. Each is worse than those before it."""
+    """The worst damage that is left at the end of a run, in ascending order."""
 
     NONE = 0
     MOVED = 1
@@ -46,6 +49,8 @@ class Harm(enum.IntEnum):
 
 
 class ServicesOutcome(msgspec.Struct):
+    """The result of one seed. `acts` counts the disturbances by name."""
+
     seed: int
     virtual_s: float = 0.0
     digest: int = 0
@@ -55,7 +60,9 @@ class ServicesOutcome(msgspec.Struct):
 
 
 class Play(Observer):
-    """One of the two plays. `outage_ns` is the time from the disturbance until the service was first served again."""
+    """One of the two runs of a seed. `outage_ns` is the time from the disturbance until the service was first available
+    again.
+    """
 
     def __init__(self, seed: int, plan: Plan, *, has_events: bool) -> None:
         self.plan, self.has_events = plan, has_events
@@ -85,7 +92,7 @@ class Play(Observer):
         self.harm = self._find_harm(node)
 
     def _prepare(self) -> str:
-        """Bring both plays to the same moment, and return the node that serves then."""
+        """Bring the cluster to the same state in both runs, and return the node that serves then."""
         cluster = self.cluster
         for number, node in enumerate(cluster.nodes.values()):
             self.world.after(number * MILLISECOND, node.boot)
@@ -97,7 +104,7 @@ class Play(Observer):
         disturbances.change_cib(cluster, HOME, "rsc_defaults", f"<rsc_defaults>{defaults}</rsc_defaults>")
         self.world.run_until(
             self.world.now + 16 * SECOND + self.plan.phase_ns
-        )  # late events of the first crash are over
+        )  # late events of the first crash have arrived by then
         return self._await_service()
 
     def _await_service(self) -> str:
@@ -161,7 +168,7 @@ class Play(Observer):
             )
 
     def _check_owners(self) -> None:
-        """Only somebody outside the cluster may make a second owner, and a node that has had an event has to find it."""
+        """Check that only an action outside the cluster creates a second owner, and that a node with events detects it."""
         twice = next((resource for resource in GROUP if len(self._list_owners(resource)) > 1), None)
         if twice is None:
             self._twice_since = None
@@ -177,7 +184,7 @@ class Play(Observer):
 
 
 def compare(plan: Plan, events: Play, polling: Play) -> None:
-    """Raise `Violation` if the play with events has ended worse than the one without."""
+    """Raise `Violation` if the run with events has ended worse than the run without them."""
     short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
     is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
     may_move = (
@@ -185,7 +192,7 @@ def compare(plan: Plan, events: Play, polling: Play) -> None:
     )
     allowed = (
         Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE
-    )  # a node that cannot store must leave
+    )  # a node that cannot write its state must leave
     if events.harm > max(polling.harm, allowed):
         raise Violation(
             "worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}"

@@ -1,5 +1,7 @@
-"""The account of incidents, for everybody who tells of one: `quorate explain --incident`, the console, `quorate what-if`.
+"""Reconstructs incidents (failures and resource moves) for `quorate explain --incident`, the console and `quorate
+what-if`.
 
-`entries` says what is to run, and what has happened by the log's entries; `remembered` has those of which the cluster still knows.
-`serving` follows what runs, and `account` says what belongs together, what the first cause was, and whether it is over.
+`entries` derives facts from the cluster's log entries: what should run, and what happened. `remembered` rebuilds such
+facts from the current status. `serving` tracks what runs. `account` groups the facts into incidents, finds the first
+cause of each, and decides whether it is over.
 """

@@ -1,11 +1,12 @@
-"""The account of incidents: what belongs together, what was the first cause, what was not served meanwhile, and whether it is over.
+"""Groups facts into incidents, and finds the first cause of each, its service interruptions, and whether it is over.
 
-Everybody who tells of an incident shows this: `quorate explain --incident`, the console, `quorate what-if`. It is made of facts alone
-(`entries`), whoever has them.
+`quorate explain --incident`, the console and `quorate what-if` all show this result. It depends only on the facts (see
+`entries`), not on their source.
 
-An incident is something that went wrong, or that moved a resource. It begins with a first cause. It is over when everything runs that is
-to run, no lost node is owed a fencing, and nothing is under way. What concerns the same service or node before that is the same incident,
-however long it takes; what else happens after a quiet time has a cause of its own.
+An incident is something that went wrong or that moved a resource. It begins with a first cause. It is over when
+everything that should run does run, no lost node still needs fencing, and no action is in flight. Until then, every
+fact about the same service or node belongs to it, however long that takes. Anything else that happens after a quiet
+period has its own cause.
 """
 
 from __future__ import annotations
@@ -22,32 +23,34 @@ from ...monitor.words import RC_TEXT
 from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact, is_order, plain
 from .serving import Gap, Interruption, Serving, in_order
 
-SAME_NS = 3 * SECOND  # one command may change several things
+SAME_NS = 3 * SECOND  # changes this close together count as one command
 TROUBLES = frozenset(
     {EntryKind.FAILED, EntryKind.LOST, EntryKind.FENCING, EntryKind.LAPSED, EntryKind.TWICE, EntryKind.UNRECORDED}
 )
 SETTLED = frozenset(
     {EntryKind.FENCED, EntryKind.CONFIRMED, EntryKind.LAPSED, EntryKind.BACK}
-)  # what ends the loss of a node
+)  # the facts that resolve the loss of a node
 _OF_A_LOSS = frozenset({EntryKind.LOST, EntryKind.LAPSED, EntryKind.FENCING})
 _LEAVES = frozenset({"stop", "demote", "migrate_to"})
 
 
 class IncidentCause(enum.Enum):
-    SERVICE = "service-failed"  # by itself: its monitor has noticed it
-    TWICE = "found-twice"
+    """The kinds of first cause of an incident."""
+
+    SERVICE = "service-failed"  # a service failed by itself, and its monitor noticed
+    TWICE = "found-twice"  # a service that may run only once was found on several nodes
     NODE = "node-lost"
-    ORDER = "ordered"  # a person, or a command
+    ORDER = "ordered"  # a user's request or a command
     RETURN = "node-back"
-    ATTRIBUTE = "attribute"  # of a node, whoever has set it
-    FENCING = "fenced"  # for a reason that its request names
+    ATTRIBUTE = "attribute"  # a node attribute changed, regardless of who set it
+    FENCING = "fenced"  # the reason is in the fencing request
     ACTION = "action-failed"
-    UNRECORDED = "unrecorded"
-    UNKNOWN = "unknown"  # it has left no trace, such as a rule with dates
+    UNRECORDED = "unrecorded"  # the reporting node has a gap in its record
+    UNKNOWN = "unknown"  # the cause left no trace, as with a date-based rule
 
 
 def _comes_by_itself(fact: Fact) -> bool:
-    """A node falls silent, or a monitor finds that its service has ended."""
+    """Return whether a node went silent, or a recurring monitor found that its service had stopped."""
     return (
         fact.kind is EntryKind.UNHEARD
         or (fact.kind is EntryKind.LOST and not fact.is_alive)
@@ -56,13 +59,16 @@ def _comes_by_itself(fact: Fact) -> bool:
 
 
 def _is_wish(fact: Fact) -> bool:
-    """What makes a healthy cluster act."""
+    """Return whether a fact is a trigger: something that makes a healthy cluster act."""
     return fact.kind in (EntryKind.BACK, EntryKind.LEAVES, EntryKind.COMMAND, EntryKind.ATTRIBUTE, EntryKind.UNHEARD)
 
 
 def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
-    """What comes by itself is a cause: a service that fails, a node that is lost. What else goes wrong, or moves, follows from the last
-    wish before it: of a person, else of a node that came back, else an attribute."""
+    """Return the index of the fact that is the first cause, and the kind of cause.
+
+    A spontaneous event, such as a service failure or a lost node, is a cause itself. Any other failure or move is
+    attributed to the last trigger before it: a user's request, else a node that rejoined, else an attribute change.
+    """
     place = next((at for at, fact in enumerate(facts) if is_trouble(fact) or _leaves(fact)), 0)
     first = facts[place]
     if first.kind in _OF_A_LOSS and (noticed := _noticed(facts[: place + 1], first.node)) is not None:
@@ -92,12 +98,12 @@ _WISHES = (
 
 
 def is_trouble(fact: Fact) -> bool:
-    """A node whose processes are started again at once, as by `quorate reload`, is none."""
+    """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
     return fact.kind in TROUBLES and not (fact.kind is EntryKind.LOST and fact.is_alive)
 
 
 def _noticed(facts: Sequence[Fact], node: str) -> int | None:
-    """Where the loss of the node began, if it was lost."""
+    """Return the index of the fact with which the loss of `node` began, or None if it was not lost."""
     of_node = [
         at for at, fact in enumerate(facts) if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)
     ]
@@ -105,6 +111,7 @@ def _noticed(facts: Sequence[Fact], node: str) -> int | None:
 
 
 def _by_itself(fact: Fact) -> IncidentCause | None:
+    """Return the kind of cause that a fact is in itself, or None if it must follow from something else."""
     match fact.kind:
         case EntryKind.LOST | EntryKind.LAPSED:
             return IncidentCause.NODE
@@ -132,8 +139,8 @@ def _is_same(one: Fact, other: Fact) -> bool:
     )
 
 
-QUIET_NS = 15 * SECOND  # after so long without anything new the next thing has a cause of its own
-LONGEST_NS = 600 * SECOND  # that an action is waited for: its result may have been lost
+QUIET_NS = 15 * SECOND  # after this long without activity, the next fact has its own cause
+LONGEST_NS = 600 * SECOND  # how long an action counts as in flight; its result may have been lost
 _ORIGINS = frozenset(
     {
         EntryKind.LOST,
@@ -148,25 +155,25 @@ _ORIGINS = frozenset(
 )
 _QUIET = frozenset(
     {EntryKind.ATTRIBUTE, EntryKind.CONFIGURED, EntryKind.SEEN, EntryKind.UNHEARD}
-)  # no news: they may come at any time
+)  # these do not count as activity, because they can occur at any time
 _COMES = frozenset({"start", "promote", "migrate_from"})
-_SILENCE = frozenset({EntryKind.LOST, EntryKind.UNRECORDED})  # that has begun before it is told
+_SILENCE = frozenset({EntryKind.LOST, EntryKind.UNRECORDED})  # these began some time before they were reported
 _FENCING = "fencing"
 
 
 class Incident(msgspec.Struct, frozen=True, kw_only=True):
-    """`facts` in order, the first cause first. `begins`: when it was noticed, when the kernel or systemd reported a service's end, or
-    when a lost node was heard for the last time. `ends`: None while it is not over; then `down`, `owed` and `works` say why: services, lost
-    nodes, and whether something is under way. `is_cut`: the node that tells of it was off before it was over."""
+    """Something that went wrong or moved a resource, from its first cause to the recovery."""
 
     cause: IncidentCause
-    facts: tuple[Fact, ...]
+    facts: tuple[Fact, ...]  # In time order, beginning with the first cause.
+    # When it was noticed, when the kernel or systemd reported that a service exited, or when a lost node was last
+    # heard.
     begins: int
-    ends: int | None
+    ends: int | None  # None while it is not over; `down`, `owed` and `works` then say why.
     interruptions: tuple[Interruption, ...] = ()
-    owed: tuple[str, ...] = ()
-    works: bool = False
-    is_cut: bool = False
+    owed: tuple[str, ...] = ()  # Lost nodes that still need fencing.
+    works: bool = False  # An action or a fencing is in flight.
+    is_cut: bool = False  # The reporting node went down before the incident was over.
 
     @property
     def goes_on(self) -> bool:
@@ -174,12 +181,12 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def first(self) -> Fact:
-        """What tells of the cause."""
+        """Return the fact that shows the cause."""
         return next((fact for fact in self.facts if fact.kind is not EntryKind.UNHEARD), self.facts[0])
 
     @property
     def timeline(self) -> list[Fact]:
-        """The facts, and among them the events with which the failures began."""
+        """Return the facts, with the events that started the failures inserted among them."""
         timeline = list(self.facts)
         for onset in (fact.onset for fact in self.facts if fact.onset is not None):
             is_later = (fact.at > onset.at or fact.onset is onset for fact in timeline)
@@ -192,6 +199,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def down(self) -> tuple[Interruption, ...]:
+        """Return the interruptions that have not ended."""
         return tuple(each for each in self.interruptions if each.until is None)
 
     def concerns(self, resource: str) -> bool:
@@ -201,7 +209,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def incidents(facts: Iterable[Fact]) -> list[Incident]:
-    """The incidents that the facts tell of, in the order in which they begin."""
+    """Group facts into incidents, and return these in the order in which they begin."""
     teller = _Teller()
     for fact in facts:
         teller.hear(fact)
@@ -209,7 +217,9 @@ def incidents(facts: Iterable[Fact]) -> list[Incident]:
 
 
 def chosen(found: Sequence[Incident], at: int | None) -> Incident | None:
-    """The incident that is nearest to a moment. Without a moment: the last one that is not over, else the last one."""
+    """Return the incident that is nearest to the time `at`. Without a time, return the last ongoing one, else the last
+    one.
+    """
     if not found:
         return None
     if at is None:
@@ -221,16 +231,17 @@ def chosen(found: Sequence[Incident], at: int | None) -> Incident | None:
 
 
 class _Story:
-    """An incident as it goes on. `works`: since when an action, or a fencing, is under way: (resource, node, operation)."""
+    """An incident that is still collecting facts."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
         self.gaps: list[Gap] = []
         self.news_at = 0
+        # start times of actions and fencings, by (resource, node, operation)
         self.works: dict[tuple[str, str, str], int] = {}
-        self.lost: set[str] = set()
-        self.off: set[str] = set()  # that fall silent because of that
-        self.broken: set[str] = set()  # fence devices
+        self.lost: set[str] = set()  # lost nodes that are not yet known to be stopped
+        self.off: set[str] = set()  # nodes known to be stopped, whose silence is therefore no new loss
+        self.broken: set[str] = set()  # fence devices that have failed
 
     def add(self, fact: Fact, gaps: Sequence[Gap]) -> None:
         self.facts.append(fact)
@@ -252,7 +263,8 @@ class _Story:
                 self.lost.discard(fact.node)
                 (self.off.discard if fact.kind is EntryKind.BACK else self.off.add)(fact.node)
         is_gone = fact.kind is EntryKind.LOST and not fact.is_alive
-        if is_gone or fact.kind in (EntryKind.FENCED, EntryKind.CONFIRMED):  # nothing answers from there
+        # no result will come from that node
+        if is_gone or fact.kind in (EntryKind.FENCED, EntryKind.CONFIRMED):
             self.works = {
                 key: at for key, at in self.works.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)
             }
@@ -271,7 +283,7 @@ class _Story:
         return bool(self.facts) and now - (self.news_at or self.facts[-1].at) <= QUIET_NS
 
     def is_about(self, fact: Fact) -> bool:
-        """Whether the fact concerns what keeps it open; or, soon after the last news, whatever it has touched."""
+        """Return whether a fact concerns a resource or node that keeps this incident open."""
         name = plain(fact.resource)
         if name:
             is_open = name in self.broken or any(gap.is_open and gap.told.resource == name for gap in self.gaps)
@@ -281,16 +293,18 @@ class _Story:
         )
 
     def is_settled(self, now: int) -> bool:
-        """What somebody wanted has been done, and nothing has gone wrong."""
+        """Return whether a requested change has been completed and nothing went wrong."""
         return self.is_over(now) and not self.is_wish and not any(map(is_trouble, self.facts))
 
     @property
     def is_wish(self) -> bool:
-        """Whether it has only facts that make a healthy cluster act: nothing has come of them yet."""
+        """Return whether it holds only triggers, so that nothing has resulted from them yet."""
         return all(_is_wish(fact) for fact in self.facts)
 
 
 class _Teller:
+    """Takes facts in time order and sorts them into incidents."""
+
     def __init__(self) -> None:
         self._serving = Serving()
         self._stories: list[_Story] = []
@@ -308,7 +322,7 @@ class _Teller:
             nodes = tuple(sorted((*others, fact.node)))
             fact = msgspec.structs.replace(fact, kind=EntryKind.TWICE, why=_both(nodes), nodes=nodes)
         gaps = self._serving.heard(fact)
-        if fact.kind is EntryKind.SEEN and gaps:  # it has ended while nobody watched it
+        if fact.kind is EntryKind.SEEN and gaps:  # it stopped while no monitor was watching
             fact = msgspec.structs.replace(fact, kind=EntryKind.FAILED, why=RC_TEXT[RUNS_NOT])
         if fact.kind not in (EntryKind.CONFIGURED, EntryKind.SEEN):
             self._home(fact).add(fact, gaps)
@@ -318,16 +332,18 @@ class _Teller:
         return self._told
 
     def _home(self, fact: Fact) -> _Story:
-        """The story that the fact belongs to: that of its service or node, else the one that goes on, else a new one."""
+        """Return the draft that a fact belongs to: the one about its service or node, else a recent one, else a new
+        one.
+        """
         related = next((story for story in reversed(self._stories) if story.is_about(fact)), None)
         fresh = next((story for story in reversed(self._stories) if story.is_fresh(fact.at)), None)
         if related is not None:
             if fresh is not None and fresh is not related and fresh.is_wish and not _is_wish(fact):
-                related.facts += fresh.facts  # what was done about it
+                related.facts += fresh.facts  # these triggers were a reaction to that incident
                 self._stories.remove(fresh)
             return related
         if fresh is not None and _comes_by_itself(fact) and fresh.is_settled(fact.at):
-            fresh = None  # somebody had changed something, and that was done
+            fresh = None  # that was a requested change, and it is complete
         elif fresh is None and not _is_origin(fact):
             fresh = next((story for story in reversed(self._stories) if story.is_at_work(fact.at)), None)
         if fresh is None:
@@ -349,12 +365,12 @@ def _both(nodes: Sequence[str]) -> str:
 
 
 def _is_origin(fact: Fact) -> bool:
-    """Whether a fact comes by itself, and from nothing that the cluster does."""
+    """Return whether a fact originates outside the cluster's own actions."""
     return fact.kind in _ORIGINS or (fact.kind is EntryKind.FAILED and bool(fact.interval))
 
 
 def _told(story: _Story, now: int) -> Incident | None:
-    """The incident that a story tells. None if nothing went wrong, and nothing has moved."""
+    """Build the incident from a draft. Return None if nothing went wrong and nothing moved."""
     facts = story.facts
     gaps = [gap.told for gap in story.gaps if not gap.is_void]
     if not (any(map(is_trouble, facts)) or _has_moved(facts) or any(gap.until is None for gap in gaps)):
@@ -385,7 +401,10 @@ def _has_moved(facts: Sequence[Fact]) -> bool:
 
 
 def _ends(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
-    """The time at which an incident ends: when the last thing was done. What a node gets that has booted since is no part of it."""
+    """Return the time at which an incident ends, which is that of its last relevant fact or interruption.
+
+    Actions on a node that has rebooted in the meantime do not count.
+    """
     ends, booted, off = facts[0].at, set(), set()
     for fact in facts:
         if fact.kind is EntryKind.BACK:

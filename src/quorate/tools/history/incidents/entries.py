@@ -1,6 +1,6 @@
-"""What the log's entries say that has happened: the facts of which incidents are made.
+"""Converts entries of the cluster's replicated log to facts, the events from which incidents are built.
 
-A fact is the same whether an entry was recorded or is told from what the cluster remembers of it.
+A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `remembered`).
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from quorate.model.state.fencings import LAPSE
 from quorate.model.words import readable
 from quorate.tools.monitor.words import RC_TEXT, result
 
-# What a configuration wants to run, and what runs: as much of both as an account of incidents needs.
+# What the configuration says should run, and what does run, in as much detail as incidents need.
 
 
 def plain(resource: str) -> str:
-    """The primitive of an instance."""
+    """Return the primitive's name without the instance number."""
     return resource.partition(":")[0]
 
 
 class Placement(msgspec.Struct, frozen=True, order=True):
-    """An instance of a resource on a node. `resource`: as the status section names it."""
+    """An instance of a resource on a node. `resource` is its name in the status section."""
 
     resource: str
     node: str
@@ -42,14 +42,13 @@ class Placement(msgspec.Struct, frozen=True, order=True):
 
 
 class Configured(msgspec.Struct, frozen=True, kw_only=True):
-    """Primitives by their names. `wanted`: that are to run; `lonely`: that may run once only. `ignored`: operations whose failure changes
-    nothing. `runs`: None where it follows from what has happened."""
+    """A summary of the configuration. Primitives are identified by name."""
 
-    wanted: frozenset[str] = frozenset()
-    lonely: frozenset[str] = frozenset()
+    wanted: frozenset[str] = frozenset()  # Primitives that should run.
+    lonely: frozenset[str] = frozenset()  # Primitives that may run on only one node.
     promotable: frozenset[str] = frozenset()
-    ignored: frozenset[tuple[str, str]] = frozenset()
-    runs: frozenset[Placement] | None = None
+    ignored: frozenset[tuple[str, str]] = frozenset()  # (primitive, operation) pairs with on-fail=ignore.
+    runs: frozenset[Placement] | None = None  # What runs where; None if that is to be derived from the facts.
 
 
 def configured(ws: WorkingSet, *, with_places: bool = True) -> Configured:
@@ -78,8 +77,8 @@ def configured(ws: WorkingSet, *, with_places: bool = True) -> Configured:
 
 CHANGES = frozenset(
     {"start", "stop", "promote", "demote", "migrate_to", "migrate_from"}
-)  # where a resource is, or its role
-RUNS, RUNS_NOT, RUNS_PROMOTED = 0, 7, 8  # what a monitor answers
+)  # operations that change a resource's location or role
+RUNS, RUNS_NOT, RUNS_PROMOTED = 0, 7, 8  # OCF exit codes of a monitor
 
 _OF_THE_CLUSTER = (
     "fail-count-",
@@ -88,8 +87,9 @@ _OF_THE_CLUSTER = (
     "#",
     "probe_complete",
     "shutdown",
-)  # attributes that follow from the rest
-_OF_PEOPLE = frozenset({"standby", "maintenance", "terminate"})  # attributes that mean an order
+)  # attributes that only reflect other events
+# attributes with which an operator instructs the cluster
+_OF_PEOPLE = frozenset({"standby", "maintenance", "terminate"})
 _ATTRIBUTES = frozenset(
     {
         "cib",
@@ -106,60 +106,61 @@ _ATTRIBUTES = frozenset(
 
 
 class EntryKind(enum.Enum):
-    FAILED = "failed"  # an action of an agent
-    REPORTED = "reported"  # by the kernel or systemd; it is known only as the `onset` of a failure
-    DONE = "done"
-    BEGUN = "begun"
-    SEEN = "seen"  # a monitor has found that a resource runs, or that it does not
-    TWICE = "twice"  # one that may run once only was found to run here and elsewhere
-    LOST = "lost"  # a node
-    BACK = "back"
-    UNHEARD = "unheard"  # on one link
-    FENCING = "fencing"
+    """The kinds of fact."""
+
+    FAILED = "failed"  # an agent's action failed
+    REPORTED = "reported"  # the kernel or systemd reported an event; occurs only as the `onset` of a failure
+    DONE = "done"  # an action completed
+    BEGUN = "begun"  # an action started
+    SEEN = "seen"  # a monitor found that a resource runs, or that it does not
+    TWICE = "twice"  # a resource that may run only once was found here and elsewhere
+    LOST = "lost"  # a node was lost
+    BACK = "back"  # a node rejoined
+    UNHEARD = "unheard"  # a node went silent on one link
+    FENCING = "fencing"  # a fencing was requested
     FENCED = "fenced"
     NOT_FENCED = "not-fenced"
-    CONFIRMED = "confirmed"  # a person says that a node is off
-    WORD = "word"  # of a person, about the takeover of a lost node
-    LAPSED = "lapsed"
-    LEAVES = "leaves"
+    CONFIRMED = "confirmed"  # an operator confirmed that a node is off
+    WORD = "word"  # an operator's decision about the failover from a lost node
+    LAPSED = "lapsed"  # the wait for a lost node, or for its manager, expired
+    LEAVES = "leaves"  # a node was asked to shut down
     COMMAND = "command"
-    ATTRIBUTE = "attribute"  # of a node, by an agent or a person
-    CONFIGURED = "configured"  # what is to run from here on, and what runs
-    UNRECORDED = "unrecorded"  # the node that tells all this has heard nothing for a time
+    ATTRIBUTE = "attribute"  # an agent or a user changed a node attribute
+    CONFIGURED = "configured"  # what should run from now on, and what runs
+    UNRECORDED = "unrecorded"  # the reporting node recorded nothing for a while
 
 
 class Fact(msgspec.Struct, frozen=True, kw_only=True):
-    """One thing that happened in the cluster. `at`: wall ns of the recording node. `took`: ns, of an action. `why`: in words, of the
-    cluster or the agent. `key`: what a beginning and its end have in common. `well_at`: when the service or the node was known to be well
-    for the last time; 0: not known."""
+    """One event in the cluster."""
 
-    at: int
+    at: int  # Wall-clock time on the recording node, in ns.
     kind: EntryKind
     node: str = ""
     resource: str = ""
     operation: str = ""
-    why: str = ""
-    told: Said = ""  # as `why`, with its code
-    said: str = ""  # by the agent
-    by: str = ""
-    took: int = 0
-    key: str = ""
-    is_device: bool = False  # the resource is a fence device: nobody is served by it
+    why: str = ""  # The reason as text, from the cluster or the agent.
+    told: Said = ""  # `why` as a localized message, with its code.
+    said: str = ""  # The agent's output.
+    by: str = ""  # The user, node or fence device that acted.
+    took: int = 0  # The duration of an action, in ns.
+    key: str = ""  # An id that links the start of something to its result.
+    is_device: bool = False  # The resource is a fence device, so it provides no service.
     rc: int = 0
-    is_cut_off: bool = False  # an action that did not end within its timeout
-    delay: int = 0  # ns, which a fencing waits on purpose
+    is_cut_off: bool = False  # The action timed out.
+    delay: int = 0  # The fencing delay, in ns.
     change: entries.Change | entries.AttributeUpdate | None = None
-    interval: int = 0  # ns, of a monitor that repeats
-    well_at: int = 0
+    interval: int = 0  # The interval of a recurring monitor, in ns.
+    well_at: int = 0  # When the service or node was last known to be healthy; 0 if unknown.
     is_alive: bool = (
-        False  # of a lost node only the cluster's processes have ended: its services run on, and it is not settled
+        # Only the lost node's cluster daemons exited: its services still run, and it is not known to be stopped.
+        False
     )
-    is_booted: bool = False  # a node that is back has started anew: nothing runs there
-    nodes: tuple[str, ...] = ()  # where a service was found that may run once only
+    is_booted: bool = False  # The returning node has rebooted, so nothing runs on it.
+    nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
     configured: Configured | None = None
-    onset: Fact | None = None  # the event with which the failure of a monitor began
-    event: entries.ServiceEvent | None = None  # of a REPORTED fact
-    signal: entries.StopSignal | None = None  # that made a node leave
+    onset: Fact | None = None  # The event with which the failure of a monitor began.
+    event: entries.ServiceEvent | None = None  # Set in a REPORTED fact.
+    signal: entries.StopSignal | None = None  # The signal that made a node leave.
 
     @property
     def reason(self) -> Said:
@@ -167,20 +168,24 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def failed_at(self) -> int:
-        """The time from which the service of a failed monitor is known to have been down."""
+        """Return the time from which the service of a failed monitor is known to have been down."""
         onset = self.onset
         return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
 
     @property
     def is_promise_expired(self) -> bool:
-        """Whether a lost node counts as stopped because its promise to self-fence has expired, with fencing enabled or without."""
+        """Return whether a lost node counts as stopped because its promise (its guarantee to self-fence in time) has
+        expired.
+
+        This applies with or without fencing enabled.
+        """
         return (self.kind is EntryKind.LAPSED and self.why == "lapse") or (
             self.kind is EntryKind.FENCED and self.by == LAPSE
         )
 
 
 def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None = None) -> Iterator[Fact]:
-    """The facts in an entry of the log. `names`: of the nodes, by their ids."""
+    """Yield the facts in a log entry. `names` maps node ids to node names."""
     match message:
         case entries.ActionRequest():
             if not message.interval_ms and message.operation in CHANGES:
@@ -250,7 +255,10 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
 
 
 def is_order(fact: Fact) -> bool:
-    """Whether a person has told the cluster to do something. Agents write attributes too, and nobody knows whose they are."""
+    """Return whether a fact is an operator's instruction to the cluster.
+
+    Other attributes do not count, because agents write attributes too and the author is unknown.
+    """
     return fact.kind in (EntryKind.COMMAND, EntryKind.LEAVES) or (
         fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OF_PEOPLE
     )
@@ -279,7 +287,7 @@ def _of_result(at: int, message: entries.ActionResult) -> Iterator[Fact]:
     is_told = message.status == COMPLETE and rc in (RUNS, RUNS_NOT, RUNS_PROMOTED)
     is_failure = has_failed(rc, message.status, message.key)
     if message.operation == "monitor" and is_told and not (is_failure and (message.interval_ms or rc == RUNS_NOT)):
-        # a probe that finds something has not failed
+        # a probe that finds the resource running has not failed
         yield msgspec.structs.replace(_of_action(at, message, EntryKind.SEEN), rc=rc, took=took)
     elif is_failure:
         began = at - took - message.queue_ms * MILLISECOND
@@ -320,8 +328,11 @@ def _why(message: entries.ActionResult) -> Said:
 
 
 def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> Iterator[Fact]:
-    """One that only sets attributes of nodes, or what the cluster has no option for, may be an agent's: those of databases keep their
-    state so. It tells of the attribute then, and not of a person."""
+    """Yield the facts for a configuration change.
+
+    A change that only sets node attributes, or properties that are not cluster options, may come from an agent:
+    database agents store their state that way. It yields ATTRIBUTE facts instead of a user's COMMAND.
+    """
     noted = _noted(message.xml)
     if noted is None:
         if message.command:
@@ -341,12 +352,12 @@ def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> It
 
 
 def may_be_of_an_agent(change: entries.Change) -> bool:
-    """Databases keep their state in attributes of nodes, so nobody need have typed this."""
+    """Return whether an agent may have made the change. Database agents store their state in node attributes."""
     return _noted(change.xml) is not None
 
 
 def _noted(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
-    """(node, name, value) of each attribute; None: the change is about something else."""
+    """Return (node, name, value) for each attribute that a change sets, or None if it changes anything else."""
     try:
         root = parse_fragment(xml) if xml else None
     except CibError:
@@ -360,12 +371,14 @@ def _noted(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
 
 
 def _is_order(name: str) -> bool:
-    """Whether an attribute or option is one by which people give orders. `name` is its name; of one that is deleted, its id, which ends
-    with the name."""
+    """Return whether an attribute or option is one with which operators instruct the cluster.
+
+    `name` is its name or, for a deletion, its id, which ends with the name.
+    """
     return any(name == known or name.endswith(f"-{known}") for known in (*_OF_PEOPLE, *CLUSTER))
 
 
 def _node_of(pair: etree._Element) -> str:
-    """The name of the node that a pair belongs to, else its id: a change need not have both."""
+    """Return the name of the node that an nvpair belongs to, or else its id. A change need not contain both."""
     node = next(pair.iterancestors("node"), None)
     return "" if node is None else node.get("uname") or node.get("id") or ""

@@ -1,7 +1,9 @@
-"""The entries of the log of which the cluster still knows: for who has no recording, such as the console.
+"""Rebuilds the facts of incidents from the cluster's current status, for callers without a recording, such as the
+console.
 
-The status section has the last operation of each kind for each resource and node, to the second. Fencings and losses of nodes have
-histories of their own. What ran on a node that is lost or fenced is forgotten: whatever was started elsewhere after that had run there.
+The status section holds the last operation of each kind for each resource and node, with times in whole seconds.
+Fencings and node losses have their own histories. The status no longer says what ran on a lost or fenced node, so a
+resource that was started elsewhere afterwards is assumed to have run there.
 """
 
 from __future__ import annotations
@@ -24,9 +26,9 @@ from quorate.model.state.fencings import MANUAL
 from .account import SETTLED
 from .entries import CHANGES, EntryKind, Fact, Placement, configured, facts_of
 
-TAKEOVER_NS = 120 * SECOND  # what is started elsewhere so soon after the loss of a node belongs to the takeover
+TAKEOVER_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
 _LEAVES = frozenset({"stop", "demote", "monitor"})
-# of what has the same time
+# The order of facts that have the same time.
 _ORDER = (
     EntryKind.LOST,
     EntryKind.FENCING,
@@ -39,7 +41,10 @@ _ORDER = (
 
 
 def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
-    """The facts that the status still holds, in order, the configuration first. `key` of a lost node: its boot."""
+    """Return the facts that the status still holds, in time order, with the configuration first.
+
+    The `key` of a LOST fact is the node's boot id.
+    """
     actions = list(_of_actions(ws.cib))
     found = [*actions, *_of_copies(ws.cib), *_of_fences(reply.fences), *_of_nodes(reply), *_returns(reply, actions)]
     latest = max((fact.at for fact in found), default=0)
@@ -53,18 +58,24 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
 
 
 def _order(fact: Fact, lost: set[int]) -> tuple[int, bool, int, int]:
-    """The key by which facts are sorted. Times are to the second. `lost`: those in which a node was lost, and nothing was taken over yet:
-    what was done then came before."""
+    """Return the sort key of a fact. Times are accurate only to the second.
+
+    `loss_seconds` are the seconds in which a node was lost and no failover could begin yet. Actions in such a second
+    came before the loss.
+    """
     second = fact.at // SECOND
     is_later = not (second in lost and fact.resource)
     return second, is_later, fact.at, _ORDER.index(fact.kind) if fact.kind in _ORDER else len(_ORDER)
 
 
 def _of_actions(cib: etree._Element) -> Iterator[Fact]:
-    """What is under way has no time yet, and the time 0 here. On a node that is away nothing is."""
+    """Yield the facts in the operation history.
+
+    A pending action has no time yet and gets the time 0. Nothing counts as pending on an offline node.
+    """
     for state in cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            seen: set[tuple[str | None, str | None]] = set()  # a failure may stand there twice
+            seen: set[tuple[str | None, str | None]] = set()  # a failure may be recorded twice
             for record in resource.iterchildren("lrm_rsc_op"):
                 name = record.get("operation"), record.get("call-id")
                 began = _number(record, "last-rc-change") * SECOND
@@ -118,6 +129,7 @@ def _number(record: etree._Element, name: str) -> int:
 
 
 def _of_copies(cib: etree._Element) -> Iterator[Fact]:
+    """Yield a fact for each resource that was found running on several nodes."""
     for found in copies(cib):
         at = found.at * SECOND
         yield Fact(
@@ -174,7 +186,7 @@ def _of_nodes(reply: StatusReply) -> Iterator[Fact]:
         if node.lost_at and (node.name, node.boot_id) not in known:
             known.add((node.name, node.boot_id))
             yield _lost(node.name, node.boot_id, node.lost_at)
-    for fence in reply.fences:  # nobody remembers a loss that is settled but its fencing, which came at once
+    for fence in reply.fences:  # all that remains of a resolved loss is its fencing, which followed at once
         is_of_loss = fence.action != "on" and not is_asked(fence.why) and not failed_resource(fence.why)
         if is_of_loss and (fence.target, fence.boot_id) not in known:
             known.add((fence.target, fence.boot_id))
@@ -182,7 +194,9 @@ def _of_nodes(reply: StatusReply) -> Iterator[Fact]:
 
 
 def _returns(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
-    """The returns of nodes that were fenced: nobody remembers them but what was done there since."""
+    """Yield a fact for each fenced node that rejoined. The rejoin is not recorded, so it is inferred from the first
+    later action there.
+    """
     known = {(loss.node, loss.boot_id) for loss in reply.losses if loss.back_at}
     for fence in reply.fences:
         if fence.action != "on" and fence.state == "success" and (fence.target, fence.boot_id) not in known:
@@ -214,8 +228,11 @@ def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
 
 
 def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Placement]:
-    """Where resources ran before the first fact. Whatever was stopped, or has failed, ran there. So did what was started elsewhere after a
-    node was lost, and stopped nowhere."""
+    """Yield where resources ran before the first fact.
+
+    A resource that was stopped or failed on a node had been running there. A resource that was started after the loss
+    of another node, and stopped nowhere, had been running on the lost node.
+    """
     first: dict[tuple[str, str], Fact] = {}
     for fact in found:
         if fact.resource and not fact.is_device:

@@ -1,9 +1,11 @@
-"""Where services run, followed from fact to fact, and each time in which no instance of one did: from its last answer to the next one.
+"""Tracks where services run, fact by fact, and finds the interruptions in which no instance of a service ran.
 
-Unless the kernel or systemd has reported it, the moment at which a service failed is not known: its monitor answers now and then. So an
-interruption has two beginnings, the last answer and the first sign that there is none.
+The exact time of a failure is unknown unless the kernel or systemd reported it, because monitors run only at intervals.
+An interruption therefore has two start times: when the service was last known to work, and when it was first known not
+to.
 
-A node that falls silent serves nobody any more, for all that the others can know. If it comes back as it was, its services had run on.
+A node that goes silent counts as serving nothing, since the other nodes cannot know better. If it returns without
+having rebooted, its services are assumed to have kept running.
 """
 
 from __future__ import annotations
@@ -19,33 +21,32 @@ Service = tuple[str, bool]
 
 
 class Interruption(msgspec.Struct, frozen=True, kw_only=True):
-    """A time in which no instance of `resource` served, or none that was promoted. `since`: its last answer; `noticed`: the first sign that
-    it serves no more. `until` None: it does not serve since. `node`: where it runs then; "" when it was not to run any more."""
+    """A period in which no instance of `resource` ran, or no promoted instance if `is_promoted`."""
 
     resource: str
     is_promoted: bool = False
-    since: int
-    noticed: int
-    until: int | None = None
-    node: str = ""
+    since: int  # When it was last known to work.
+    noticed: int  # When it was first known to be down.
+    until: int | None = None  # None if it is still down.
+    node: str = ""  # Where it runs afterwards; "" if it was no longer meant to run.
 
 
 class Stay(msgspec.Struct, eq=False):
-    """An instance ran here. `since` None: from before the first fact on; `until` None: it still does."""
+    """A period in which an instance ran on a node."""
 
     resource: str
     node: str
     is_promoted: bool
-    since: int | None
-    until: int | None = None
+    since: int | None  # None if it already ran before the first fact.
+    until: int | None = None  # None if it still runs.
 
 
 class Gap(msgspec.Struct, eq=False):
-    """An interruption as it becomes known. `is_void`: there was none after all."""
+    """A mutable holder of an interruption, which later facts update."""
 
-    told: Interruption
-    ended_by: str = ""  # key of the action that ended the last instance
-    is_void: bool = False
+    told: Interruption  # the interruption as it is known so far
+    ended_by: str = ""  # the key of the action that stopped the last instance
+    is_void: bool = False  # it turned out that there was no interruption
 
     @property
     def is_open(self) -> bool:
@@ -56,14 +57,14 @@ class Gap(msgspec.Struct, eq=False):
 
 
 def interruptions(facts: Iterable[Fact]) -> list[Interruption]:
-    """All that the facts tell of, in order."""
+    """Return all interruptions that the facts show, in time order."""
     serving = Serving()
     gaps = [gap for fact in facts for gap in serving.heard(fact)]
     return in_order(gap.told for gap in gaps if not gap.is_void)
 
 
 def stays(facts: Iterable[Fact]) -> list[Stay]:
-    """Where which instance ran."""
+    """Return the periods in which each instance ran on each node."""
     serving = Serving()
     for fact in facts:
         serving.heard(fact)
@@ -71,8 +72,11 @@ def stays(facts: Iterable[Fact]) -> list[Stay]:
 
 
 def in_order(found: Iterable[Interruption]) -> list[Interruption]:
-    """The interruptions in order of their beginnings. Of a database that was promoted only the times without a promoted instance: they hold
-    those without any."""
+    """Return the interruptions sorted by start time.
+
+    For a resource that was promoted, keep only the periods without a promoted instance. They include the periods
+    without any instance.
+    """
     known = list(found)
     promoted = {each.resource for each in known if each.is_promoted}
     told = [each for each in known if each.is_promoted or each.resource not in promoted]
@@ -80,16 +84,15 @@ def in_order(found: Iterable[Interruption]) -> list[Interruption]:
 
 
 class Serving:
-    """Follows where services run, and when they are interrupted. `heard` takes the facts in their order, and returns the gaps that each of
-    them opens."""
+    """Tracks where services run and when they are interrupted. Pass the facts to `apply_fact` in time order."""
 
     def __init__(self) -> None:
         self._configured: Configured | None = None
-        self._runs: dict[Service, dict[Placement, int]] = {}  # since when
-        self._gaps: dict[Service, Gap] = {}  # that are open
-        self._last: dict[Service, int] = {}  # answer, of instances that are no more
+        self._runs: dict[Service, dict[Placement, int]] = {}  # the start time of each running instance
+        self._gaps: dict[Service, Gap] = {}  # the open gaps
+        self._last: dict[Service, int] = {}  # when a stopped instance was last known to work
         self._silent: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
-        self._migrates: dict[str, int] = {}  # since when a resource has left its node alive
+        self._migrates: dict[str, int] = {}  # when each migrating resource left its source node
         self._opened: list[Gap] = []
         self.stays: list[Stay] = []
         self._open: dict[tuple[Service, Placement], Stay] = {}
@@ -98,17 +101,18 @@ class Serving:
         return self._configured is None or plain(resource) in self._configured.wanted
 
     def is_ignored(self, fact: Fact) -> bool:
-        """Whether the failure changes nothing, by the configuration."""
+        """Return whether the configuration says to ignore this failure."""
         return self._configured is not None and (plain(fact.resource), fact.operation) in self._configured.ignored
 
     def others(self, fact: Fact) -> tuple[str, ...]:
-        """Nodes on which a resource runs that may run once only, and that runs on this node as well."""
+        """Return the other nodes that run a resource which was found on `fact.node` and may run only once."""
         name = plain(fact.resource)
         if self._configured is None or name not in self._configured.lonely or fact.resource in self._migrates:
             return ()
         return tuple(sorted({place.node for place in self._runs.get((name, False), ()) if place.node != fact.node}))
 
     def heard(self, fact: Fact) -> list[Gap]:
+        """Update the state with a fact, and return the gaps that it opens."""
         self._opened = []
         match fact.kind:
             case EntryKind.CONFIGURED if fact.configured is not None:
@@ -144,7 +148,7 @@ class Serving:
                     self._stays(service, _plain(place), None)
 
     def _back(self, fact: Fact) -> None:
-        """Note that a node is back, as it was, or started anew."""
+        """Handle a node that rejoined, with or without a reboot."""
         silent = self._silent.pop(fact.node, [])
         if fact.is_booted:
             self._leave(self._on(fact.node), fact.well_at, fact.at)
@@ -200,7 +204,8 @@ class Serving:
             case EntryKind.FAILED, "start" if not self._runs.get((name, False)):
                 self._opens((name, False), fact.at - fact.took, fact.at)
             case EntryKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
-                # With RUNS it was to be promoted. Another instance may have served after this one's event.
+                # RC_RUNNING means that it should have been promoted. Another instance may have served after this one's
+                # event.
                 for service in ((name, True),) if fact.rc == RUNS else _services(name, is_promoted=True):
                     noticed = min(fact.at, max(fact.failed_at, self._last.get(service, 0)))
                     self._ends(service, place, fact.well_at, noticed, fact.key)
@@ -208,7 +213,9 @@ class Serving:
                 return
 
     def _arrived(self, fact: Fact) -> None:
-        """Note that a migrated resource has arrived. It has left the other node when it was sent from there."""
+        """Handle the end of a live migration. The resource counts as having left its source node when it was sent from
+        there.
+        """
         left = self._migrates.pop(fact.resource, fact.at)
         for place in [place for place in self._runs.get((plain(fact.resource), False), ()) if place.node != fact.node]:
             self._ends((plain(fact.resource), False), place, left, fact.at)
@@ -230,7 +237,7 @@ class Serving:
         self.stays.append(stay)
 
     def _ends(self, service: Service, place: Placement, last: int, noticed: int, key: str = "") -> None:
-        """Note that a service has ended in a place. `last`: its last answer, as far as that is known."""
+        """Record that a service stopped on a node. `last_ok_at` is when it was last known to work."""
         places = self._runs.get(service, {})
         if place not in places:
             return
@@ -248,7 +255,7 @@ class Serving:
             self._opened.append(gap)
 
     def _correct(self, service: Service, fact: Fact) -> None:
-        """Move the beginning of a gap to when its action really began: an action may have waited before it began."""
+        """Move the start of a gap to when its action really began, because the action may have been queued first."""
         gap = self._gaps.get(service)
         if gap is not None and fact.key and gap.ended_by == fact.key:
             began = max(gap.told.since, fact.at - fact.took)

@@ -1,1 +1,1 @@
-"""The configuration language of the crm shell: text to CIB elements and back. Pure functions over lxml elements."""
+"""The configuration language of the crm shell: pure functions that convert text to CIB elements (lxml) and back."""

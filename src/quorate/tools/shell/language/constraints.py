@@ -1,7 +1,10 @@
-"""location, colocation, order and rsc_ticket: words to elements, with resource sets.
+"""Parse the constraint statements (location, colocation, order and rsc_ticket) and their resource sets into CIB
+elements.
 
-`( a b )` is a set whose members need not wait for each other, `[ a b ]` one of which any suffices; resources outside
-brackets form a set as long as their role or action is the same. Source: crm(8), "Syntax: Resource sets".
+`( a b )` is a set whose members need not wait for each other. `[ a b ]` is a set of which any one member is enough.
+Consecutive resources outside brackets form one set as long as they have the same role or action.
+
+Source: crm(8), "Syntax: Resource sets".
 """
 
 from __future__ import annotations
@@ -31,9 +34,11 @@ _SET_ATTRIBUTES = ("sequential", "require-all")
 
 
 class _Set(msgspec.Struct):
-    opened: str = ""
+    """A resource set while it is being parsed."""
+
+    opened: str = ""  # the opening bracket, or "" for a set without brackets
     attributes: dict[str, str] = msgspec.field(default_factory=dict)
-    members: list[tuple[str, str]] = msgspec.field(default_factory=list)  # id, role or action
+    members: list[tuple[str, str]] = msgspec.field(default_factory=list)  # (resource id, role or action)
 
 
 def _boolean(text: str) -> str | None:
@@ -42,7 +47,10 @@ def _boolean(text: str) -> str | None:
 
 
 def _split(words: Words, text: str, allowed: Sequence[str], what: str) -> tuple[str, str]:
-    """`rsc:role`: the role in its proper spelling."""
+    """Split `rsc:role` or `rsc:action`, and return the suffix in its canonical spelling ("" if there is none).
+
+    `expected` describes the suffix in error messages.
+    """
     name, colon, suffix = text.partition(":")
     if not colon:
         return name, ""
@@ -53,12 +61,12 @@ def _split(words: Words, text: str, allowed: Sequence[str], what: str) -> tuple[
 
 
 def _apart(tokens: list[str]) -> list[str]:
-    """Brackets that touch a name, as words of their own."""
+    """Return the tokens with each bracket that touches a name split off as a token of its own."""
     return [part for text in tokens for part in _BRACKETS.findall(text) or [text]]
 
 
 def _sets(words: Words, tokens: list[str], attribute: str, allowed: Sequence[str]) -> list[Element]:
-    """Resource sets of the words between `{` and `}` or behind the score. `attribute`: role or action."""
+    """Parse resource sets from the tokens between `{` and `}`, or after the score. `attribute` is "role" or "action"."""
     found: list[_Set] = []
     current: _Set | None = None
     opened = ""
@@ -113,6 +121,7 @@ def _set_element(found: _Set, attribute: str) -> Element:
 
 
 def _is_simple(tokens: list[str], count: int) -> bool:
+    """Return whether the tokens are exactly `count` resources, without set syntax."""
     return len(tokens) == count and not any(t in ("(", ")", "[", "]") or pair_of(t) for t in tokens)
 
 
@@ -145,6 +154,7 @@ def location(words: Words, context: Context) -> Element:
 
 
 def _located(words: Words, element: Element) -> None:
+    """Parse what a location constraint applies to: resource sets, a /pattern/ or a single resource."""
     tokens = words.braced()
     if tokens is not None:
         element.extend(_sets(words, _apart(tokens), "role", ROLES))
@@ -210,7 +220,9 @@ def order(words: Words, context: Context) -> Element:
 
 
 def _kind(words: Words, text: str) -> str:
-    """Scores of former versions: 0 is optional, any other one mandatory."""
+    """Return the ordering kind that `text` names. A legacy score of 0 means Optional, and any other score means
+    Mandatory.
+    """
     for kind in ORDER_KINDS:
         if kind.lower() == text.lower():
             return kind
@@ -243,7 +255,10 @@ def ticket(words: Words, context: Context) -> Element:
 
 
 def _trailing(words: Words, tokens: list[str], element: Element, allowed: dict[str, Sequence[str] | None]) -> None:
-    """Attributes of the constraint itself at the end of the line go from `tokens` to `element`."""
+    """Move the constraint's own attributes from the end of `tokens` to `element`.
+
+    `allowed` maps each attribute name to its possible values, or to None if any value is allowed.
+    """
     while tokens and (pair := pair_of(tokens[-1])) is not None and pair[0] in allowed:
         values = allowed[pair[0]]
         value = pair[1]

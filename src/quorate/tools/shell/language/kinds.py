@@ -1,4 +1,8 @@
-"""The objects that a configuration is made of: their kinds (keyword, element, section), their order in a listing, and their ids."""
+"""The objects that make up a configuration in the crm shell: their kinds, their order in a listing, and their ids.
+
+An object is a CIB element that one statement of the language defines, such as a node, a primitive or a constraint. The
+second half of the module generates ids for the elements inside objects.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +22,12 @@ CONSTRAINT_TAGS = ("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")
 
 
 class ObjectKind(msgspec.Struct, frozen=True, kw_only=True):
-    """`keyword` begins the line, `tag` is the element, `section` its parent. `rank`: place in a listing."""
+    """A kind of configuration object."""
 
-    keyword: str
-    tag: str
-    section: str
-    rank: int
+    keyword: str  # the first word of its statement
+    tag: str  # the tag of its CIB element
+    section: str  # the CIB section that holds the element
+    rank: int  # sort position in a listing
 
 
 KINDS = tuple(
@@ -57,7 +61,7 @@ _BY_TAG = {kind.tag: kind for kind in KINDS if kind.tag != "meta_attributes"}
 
 
 class Object(msgspec.Struct, frozen=True, kw_only=True):
-    """One object of the configuration. The id of a node is its name, that of the topology a fixed word."""
+    """One object of the configuration. A node's id is its name, and the fencing topology's id is `TOPOLOGY_ID`."""
 
     kind: ObjectKind
     id: str
@@ -69,7 +73,7 @@ class Object(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def kind_of(element: Element) -> ObjectKind | None:
-    """The kind of object that an element is. None for an element that is no object of its own."""
+    """Return the kind of object that an element is, or None if the element is not an object by itself."""
     parent = element.getparent()
     if element.tag == "meta_attributes":
         return BY_KEYWORD.get(str(parent.tag)) if parent is not None else None
@@ -92,7 +96,7 @@ def id_of(element: Element) -> str:
 
 
 def objects(configuration: Element) -> Iterator[Object]:
-    """All objects in document order, containers before what is in them."""
+    """Yield all objects in document order, each container before its members."""
     for section in configuration.iterchildren(etree.Element):
         if section.tag == "fencing-topology":
             found = object_of(section)
@@ -111,20 +115,21 @@ def objects(configuration: Element) -> Iterator[Object]:
 
 
 def listed(found: Iterator[Object] | list[Object]) -> list[Object]:
-    """The objects in the order of `show`: by kind, then id."""
+    """Return the objects in the order of `show`: by kind, then by id."""
     return sorted(
         found, key=lambda each: (each.kind.rank, each.element.get("id", "") if each.keyword == "node" else each.id)
     )
 
 
 def members(container: Element) -> list[Element]:
-    """The resources directly in a group, clone or bundle."""
+    """Return the direct members of a group, clone or bundle."""
     return [child for child in container if child.tag in RESOURCE_TAGS]
 
 
-# Ids of the elements that nobody names: made of their parent's, unique in the document.
-# The names are crmsh's, so that a configuration looks the same whichever shell wrote it: `d-instance_attributes`, `d-instance_attributes-
-# fake`, `d-monitor-10s`, `loc-rule-expression`, and `-0`, `-1`, ... where one is taken.
+# Generated ids. An element that the user did not name gets an id that is derived from its parent's and is unique in the
+# document. The scheme is crmsh's, so that a configuration looks the same whichever shell wrote it:
+# `d-instance_attributes`, `d-instance_attributes-fake`, `d-monitor-10s`, `loc-rule-expression`, with `-0`, `-1`, ...
+# appended if the id is in use.
 
 
 WITHOUT_ID = frozenset(
@@ -149,7 +154,7 @@ _FORBIDDEN = lazy_pattern(r"[^\w.-]")
 
 
 def taken_ids(root: Element) -> set[str]:
-    """Ids in use below `root`; those of elements that only refer to others do not count."""
+    """Return the ids in use under `root`, ignoring elements that only refer to other elements."""
     return {
         element.get("id", "")
         for element in root.iter(etree.Element)
@@ -158,7 +163,7 @@ def taken_ids(root: Element) -> set[str]:
 
 
 class Taken:
-    """Ids that are not free: those of a document, as its index has them, and those that were given since."""
+    """The ids that are in use: those in a document's index (`_known`), plus those assigned since (`_given`)."""
 
     __slots__ = ("_given", "_known")
 
@@ -174,7 +179,7 @@ class Taken:
 
 
 def unique(base: str, taken: Container[str]) -> str:
-    """An id that is not taken: `base`, or `base` with the first number that makes it new."""
+    """Return `base` if it is free, or else `base` with the lowest numeric suffix that makes it unique."""
     if base not in taken:
         return base
     number = 0
@@ -184,7 +189,7 @@ def unique(base: str, taken: Container[str]) -> str:
 
 
 def assign(element: Element, taken: set[str] | Taken) -> None:
-    """Give an id to everything below `element` that needs one and has none; `taken` grows."""
+    """Give an id to each element under `element` that needs one and has none. The ids are added to `used_ids`."""
     prefix = element.get("uname") if element.tag == "node" else element.get("id")
     if element.tag == "fencing-topology":
         prefix = "fencing"
@@ -192,12 +197,15 @@ def assign(element: Element, taken: set[str] | Taken) -> None:
 
 
 def is_made(element: Element, shown: Container[str]) -> bool:
-    """Whether `assign` gives `element` its id again, from a text that shows the ids of objects and those in `shown`."""
+    """Return whether `assign_ids` would generate the same id for `element` again when the rendered text is parsed.
+
+    That text is assumed to contain only the ids of objects and those in `shown`.
+    """
     parent = element.getparent()
     while parent is not None and parent.tag in WITHOUT_ID:
         parent = parent.getparent()
     if parent is None or parent.tag in SECTIONS or element.tag in RESOURCE_TAGS:
-        return True  # an object: its id is always shown
+        return True  # an object, whose id is always shown
     prefix = parent.get("uname") or parent.get("id") or ""
     if element.get("id") != _FORBIDDEN.sub("_", _base(element, prefix, 0)):
         return False

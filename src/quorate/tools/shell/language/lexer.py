@@ -1,7 +1,12 @@
-"""Text to words and back: quotes, continued lines, comments, and the typographic quotes and spaces of articles.
+"""The lexer of the crm configuration language: split text into tokens, and quote tokens for output.
 
-A line is split as a POSIX shell would, without expansions; `#` begins a comment only as the first character of a line.
-A line that ends in a backslash goes on in the next one. Source: crm(8), "Comments start with #"; tried on crmsh 4.4.
+It handles quotes, line continuations, comments, and the typographic quotes and spaces that come with text pasted from
+articles. `TokenCursor` is the interface through which the parsers read a line.
+
+A line is split as a POSIX shell would split it, but without expansions. `#` begins a comment only as the first
+character of a line. A line that ends in a backslash continues on the next one.
+
+Source: crm(8), "Comments start with #"; tested against crmsh 4.4.
 """
 
 from __future__ import annotations
@@ -21,10 +26,12 @@ LINES_MAX = 100_000
 _DOUBLE = "“”„‟″«»"
 _SINGLE_PAIR = lazy_pattern(r"(?<![^\s=])[‘‚‛](.*?)[’‘]")
 _PLAIN = lazy_pattern(r"[\w.+:-]+", re.ASCII)
-_XPATH = lazy_pattern(r"""[^'"\[]*\[[^'"]*[=,]\s*['"]""")  # its first quotation mark is that of a test in brackets
+# an XPath: its first quotation mark belongs to a predicate in brackets
+_XPATH = lazy_pattern(r"""[^'"\[]*\[[^'"]*[=,]\s*['"]""")
 _QUOTES = lazy_pattern(r"""['"]""")
 _INSIDE = lazy_pattern(r"""[^\s='"\\]['"]""")
-# What a line is made of: blanks between words, and the parts of a word. As `shlex.split`, which takes it apart letter by letter.
+# The pieces of a line: whitespace between tokens, and the parts of a token. The result is that of `shlex.split`, which
+# works character by character.
 _PART = lazy_pattern(
     r"""(?P<blank>[ \t\r\n]+)|(?P<plain>[^ \t\r\n'"\\]+)|'(?P<single>[^']*)'"""
     r"""|"(?P<double>[^"\\]*+(?:\\.[^"\\]*+)*+)"|\\(?P<escaped>.)""",
@@ -32,11 +39,12 @@ _PART = lazy_pattern(
 )
 _BLANKS = frozenset(" \t\r\n")
 _SPECIAL = frozenset("\"'\\") | _BLANKS
-_ESCAPED = lazy_pattern(r"""\\(["\\])""")  # in double quotes a backslash before anything else is one
+# within double quotes, a backslash before any other character is literal
+_ESCAPED = lazy_pattern(r"""\\(["\\])""")
 
 
 class LanguageError(Exception):
-    """What is wrong with a line of the configuration language. `near` is the word at fault, `remedy` may be empty."""
+    """An error in a line of the configuration language. `near` is the offending token, and `remedy` may be empty."""
 
     def __init__(self, message: str, *, near: str | None = None, remedy: str = "") -> None:
         text = message if near is None else f"{message} (at {near!r})"
@@ -47,15 +55,18 @@ class LanguageError(Exception):
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
-    """A logical line. `number` is where it begins, `comments` what stood above it (with their `#`)."""
+    """A logical line, with its continuation lines joined."""
 
-    number: int
+    number: int  # the number of its first physical line
     text: str
-    comments: tuple[str, ...] = ()
+    comments: tuple[str, ...] = ()  # the comment lines above it, including their `#`
 
 
 def straighten(text: str) -> tuple[str, str]:
-    """Typographic quotes as plain ones, and invisible characters as the spaces that were meant; a sentence says which there were, or ""."""
+    """Replace typographic quotes with plain ones, and replace invisible characters with spaces or drop them.
+
+    Return the new text and a note that says what was replaced, or "" if nothing was.
+    """
     spaced = visible(text)
     plain = _SINGLE_PAIR.sub(lambda match: f"'{match[1]}'", spaced)
     plain = plain.translate({ord(mark): '"' for mark in _DOUBLE})
@@ -66,12 +77,15 @@ def straighten(text: str) -> tuple[str, str]:
 
 
 def split(text: str, *, is_argument: bool = False) -> list[str]:
-    """The words of a line. LanguageError for a quote that is not closed. `is_argument`: a shell has read the text already, so a
-    backslash before an ordinary letter is one."""
+    """Split a line into tokens. Raises LanguageError if a quote is not closed.
+
+    `is_argument` means that a shell has already processed the text, so a backslash before an ordinary character is
+    literal.
+    """
     if len(text) > LINE_CHARS_MAX:
         raise LanguageError(f"the line is longer than {LINE_CHARS_MAX} characters")
     words: list[str] = []
-    parts: list[str] = []  # of the present word; an empty one counts where it was quoted
+    parts: list[str] = []  # of the current token; a quoted empty string counts as a part
     at = 0
     while at < len(text):
         found = _PART.match(text, at)
@@ -96,8 +110,12 @@ def split(text: str, *, is_argument: bool = False) -> list[str]:
 
 
 def words_of(arguments: Sequence[str]) -> list[str]:
-    """The words of a command line's arguments: one with blanks in it was quoted for the shell and stays whole. So does an XPath, which
-    would lose the quotation marks of its tests: the shell has taken those around it. An apostrophe inside a value is one."""
+    """Convert command-line arguments to tokens.
+
+    An argument that contains whitespace was quoted for the shell and stays one token. So does an XPath, which would
+    otherwise lose the quotes in its predicates, since the shell has already removed the outer ones. A lone apostrophe
+    inside a value is literal.
+    """
     words: list[str] = []
     for argument in arguments:
         text, _ = straighten(argument)
@@ -109,12 +127,14 @@ def words_of(arguments: Sequence[str]) -> list[str]:
 
 
 def _is_apostrophe(text: str) -> bool:
-    """`password=it's`: the only quotation mark, and nothing begins with it."""
+    """Return whether the text's only quotation mark is inside a word, as in `password=it's`."""
     return len(_QUOTES.findall(text)) == 1 and _INSIDE.search(text) is not None
 
 
 def check_length(text: str) -> None:
-    """LanguageError for what is no script. To call before anything else is done with a text."""
+    """Raise LanguageError if the text has too many lines to be a script. Call this before any other processing of the
+    text.
+    """
     if text.count("\n") > LINES_MAX:
         raise LanguageError(
             f"there are more than {LINES_MAX} lines", remedy="name the right file, or give them in parts"
@@ -122,7 +142,9 @@ def check_length(text: str) -> None:
 
 
 def lines_of(text: str) -> Iterator[Line]:
-    """Logical lines without empty ones; comments go with the line that follows them, the last ones with nothing."""
+    """Yield the non-empty logical lines. Comments are attached to the line that follows them; those at the end are
+    dropped.
+    """
     comments: list[str] = []
     pieces: list[str] = []
     start = 0
@@ -150,7 +172,7 @@ def lines_of(text: str) -> Iterator[Line]:
 
 
 def quoted(value: str) -> str:
-    """A value as it is shown: in double quotes unless it is made of letters, digits and harmless signs only."""
+    """Return a value for display, in double quotes unless it consists only of letters, digits and `_.+-`."""
     if _PLAIN.fullmatch(value) and ":" not in value:
         return value
     escaped = value.replace("\\", "\\\\").replace('"', '\\"')
@@ -158,15 +180,17 @@ def quoted(value: str) -> str:
 
 
 def word(text: str) -> str:
-    """A word that is no value (an id, a pattern): quoted only where it has to be."""
+    """Return a token that is not a value (such as an id or a pattern) for display, quoted only if necessary."""
     return quoted(text) if not text or any(c.isspace() or c in "\"'\\" for c in text) else text
 
 
-# A cursor over the words of one line, with the checks that every parser needs.
+# A cursor over the tokens of one line, with the checks that every parser needs.
 
 
 class Words:
-    """The words of a line, which a parser takes one by one. `command` is the first word and names the line in messages."""
+    """The tokens of a line, which a parser consumes one by one. `command` is the first token and prefixes error
+    messages.
+    """
 
     def __init__(self, words: Sequence[str]) -> None:
         self.command = words[0] if words else ""
@@ -181,7 +205,9 @@ class Words:
         return self._words[place] if place < len(self._words) else None
 
     def take(self, what: str) -> str:
-        """The next word; LanguageError says that `what` is missing."""
+        """Consume and return the next token. At the end of the line, raise LanguageError saying that `expected` is
+        missing.
+        """
         found = self.peek()
         if found is None:
             raise self.error(f"{what} is missing at the end of the line")
@@ -196,7 +222,9 @@ class Words:
         return None
 
     def keyword(self, *names: str) -> str | None:
-        """The next word in lower case without a colon at its end, if it is one of `names`."""
+        """Consume and return the next token if it is one of `names`, ignoring case and a trailing colon. Otherwise
+        return None.
+        """
         found = self.peek()
         if found is None:
             return None
@@ -207,7 +235,10 @@ class Words:
         return None
 
     def opens(self) -> bool:
-        """Takes a `{` if it comes next. Where it or its `}` touches a word, both become words of their own."""
+        """Consume a `{` if it comes next, and return whether it did.
+
+        If the brace or its matching `}` is attached to a token, it is split off first.
+        """
         first = self.peek()
         if first is None or not first.startswith("{"):
             return False
@@ -224,7 +255,10 @@ class Words:
         return True
 
     def _closing(self) -> int | None:
-        """The index of the word that closes the brace that comes next. A word with blanks or quotes was quoted: its braces are text."""
+        """Return the index of the token that closes the upcoming brace, or None.
+
+        A token with whitespace or quotes was quoted, so its braces are literal.
+        """
         for place in range(self._place, len(self._words)):
             text = self._words[place][1:] if place == self._place else self._words[place]
             if (
@@ -236,7 +270,7 @@ class Words:
         return None
 
     def braced(self) -> list[str] | None:
-        """The words between `{` and `}`; None when no brace comes next."""
+        """Consume and return the tokens between `{` and `}`, or return None if no brace comes next."""
         if not self.opens():
             return None
         found = []
@@ -250,7 +284,7 @@ class Words:
         return taken
 
     def done(self) -> None:
-        """LanguageError when there are words left."""
+        """Raise LanguageError if any tokens are left."""
         left = self.peek()
         if left is not None:
             raise self.error("cannot be understood here", near=left)
@@ -264,7 +298,9 @@ class Words:
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str:
-    """The end of a sentence that suggests the nearest known word, or "". It is never the word itself: what is wrong with it is something
-    else than its spelling."""
+    """Return a "did you mean" message suffix with the closest known name, or "".
+
+    `name` itself is never suggested: if it is known, the problem is not its spelling.
+    """
     close = difflib.get_close_matches(name, [each for each in known if each != name], n=1, cutoff=0.6)
     return f"; did you mean {close[0]}?" if close else ""

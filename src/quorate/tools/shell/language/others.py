@@ -1,5 +1,9 @@
-"""node, property, rsc_defaults, op_defaults, fencing_topology, tag, role, user, acl_target, acl_group, alert: words to
-elements. Source: crm(8), "configure"."""
+"""Parse the statements that are neither resources nor constraints into CIB elements.
+
+These are node, property, rsc_defaults, op_defaults, fencing_topology, tag, role, user, acl_target, acl_group and alert.
+
+Source: crm(8), "configure".
+"""
 
 from __future__ import annotations
 
@@ -21,8 +25,9 @@ RIGHTS = ("read", "write", "deny")
 _SET_ID = lazy_pattern(r"(?:\$id=(\S+)|([^\s=:]+):)")
 _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 
-# shortcuts of access rights: word -> XPath without and with an argument, with two ({0}, {1})
-SECRETS = "secrets"  # is understood, and shown as an XPath: other shells do not know the word
+# ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
+# accepted as input but displayed as an XPath, because other shells do not know this shortcut
+SECRETS = "secrets"
 SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
     "cib": ("/cib", None, None),
     "status": ("/cib/status", None, None),
@@ -69,7 +74,7 @@ _TYPES = {
     PROPERTY_SET: "crm_config",
     RSC_DEFAULTS_SET: "rsc_defaults",
     OP_DEFAULTS_SET: "op_defaults",
-}  # as crm_attribute calls them
+}  # the values of crm_attribute's --type
 
 
 def _options(words: Words, context: Context, tag: str, default: str) -> Element:
@@ -115,7 +120,7 @@ def node(words: Words, context: Context) -> Element:
     if match[2]:
         element.set("type", match[2])
     if "id" not in element.attrib:
-        element.set("id", match[1])  # a node of that name that is there already keeps its own
+        element.set("id", match[1])  # an existing node of that name keeps its id
     description(words, element)
     stop = ("attributes", "utilization")
     first = words.peek()
@@ -129,7 +134,7 @@ def node(words: Words, context: Context) -> Element:
 
 
 def fencing_topology(words: Words, nodes: Sequence[str]) -> Element:
-    """Parse a fencing topology. Levels without a target are for all of `nodes`."""
+    """Parse a fencing topology. Levels without a target apply to all of `nodes`."""
     element = etree.Element("fencing-topology")
     target: dict[str, str] | None = None
     counts: dict[str, int] = {}
@@ -263,7 +268,7 @@ def _target(words: Words, tag: str) -> Element:
 
 
 def user(words: Words, context: Context) -> Element:
-    """Access lists of the first kind: roles and rights of a user."""
+    """Parse a `user` statement, the legacy ACL syntax that gives a user roles and permissions."""
     words.need(2, "NAME role:ROLE ... | RIGHT SPECIFICATION ...")
     if not context.old_acls:
         raise words.error("this configuration's schema has no users of the old kind", remedy="use acl_target NAME ROLE")
@@ -312,7 +317,7 @@ def _select(words: Words, element: Element) -> None:
     chosen = etree.SubElement(element, "select")
     while True:
         if (words.peek() or "").lower() == "attributes" and not (words.peek(1) or "").startswith("{"):
-            break  # the alert's own attributes
+            break  # without a brace, these are the alert's own attributes
         kind = words.keyword("nodes", "fencing", "resources", "attributes")
         if kind is None:
             break

@@ -1,7 +1,7 @@
-"""A line of the configuration language to the element it describes, without ids for what nobody named.
+"""Parse one line of the crm configuration language into the CIB element that it describes.
 
-`parse` looks at the first word only; which words there are stands in the table. Pure: what it needs to know of the
-configuration comes in a `Context`.
+`parse` dispatches on the first token, using the table `PARSERS`. It generates no ids for elements that the user did not
+name. The functions are pure: what they need to know about the configuration is passed in a `Context`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .kinds import BY_KEYWORD, REFERENCES, Element, ObjectKind
 from .lexer import LanguageError, Words
 from .sets import Context
 
-_FOREIGN = lazy_pattern("[\udc80-\udcff]")  # bytes that could not be decoded
+_FOREIGN = lazy_pattern("[\udc80-\udcff]")  # surrogate escapes for bytes that could not be decoded
 Parser = Callable[[Words, Context], Element]
 PARSERS: dict[str, Parser] = {
     "node": others.node,
@@ -46,14 +46,17 @@ ALIASES = {"master": "ms", "collocation": "colocation"}
 
 
 def keyword_of(word: str) -> str | None:
-    """Today's keyword for the first word of a line; None when it begins no object."""
+    """Return the canonical keyword for the first token of a line, or None if the token does not begin an object."""
     name = ALIASES.get(word, word).replace("-", "_")
     return name if name in PARSERS or name in ("fencing_topology", "xml") else None
 
 
 def parse(words: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) -> Element:
-    """Parse the words of a line into an element. LanguageError says what is wrong and at which word. `nodes`: names for a topology without
-    targets."""
+    """Parse the tokens of a line into an element.
+
+    `nodes` holds the node names for a fencing topology without targets. Raises LanguageError, which says what is wrong
+    and at which token.
+    """
     if not words:
         raise LanguageError("the line is empty")
     name = keyword_of(words[0])
@@ -69,12 +72,12 @@ def parse(words: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) 
         if name == "xml":
             return parse_xml(" ".join(words[1:]))
         return PARSERS[name](cursor, context)
-    except ValueError as error:  # lxml: control characters, names that are none
+    except ValueError as error:  # raised by lxml for control characters and invalid names
         raise LanguageError(f"{name}: {error}") from None
 
 
 def kind_for(words: Sequence[str], element: Element) -> ObjectKind:
-    """The kind of the object that `parse` made of `words`."""
+    """Return the kind of the object that `parse` built from `tokens`."""
     if element.tag == "meta_attributes":
         holder = element.getparent()
         name = str(holder.tag) if holder is not None else words[0].replace("-", "_")
@@ -86,7 +89,7 @@ def kind_for(words: Sequence[str], element: Element) -> ObjectKind:
 
 
 def parse_xml(text: str) -> Element:
-    """One object written as XML. LanguageError when it is none."""
+    """Parse one object that is written as XML. Raises LanguageError if the text is not such an object."""
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, remove_blank_text=True)
     try:
         element = etree.fromstring(text.encode(), parser)

@@ -1,8 +1,10 @@
-"""An object of the configuration as lines of the configuration language.
+"""Render a configuration object as lines of the crm configuration language.
 
-What the language cannot say comes out as `xml <...>`: each rendering is parsed again and compared, so that a listing
-never says less than the document. So do characters that would forge what a terminal shows: XML has references for them.
-Ids of sets and rules are shown where something refers to them.
+An object that the language cannot express is rendered as `xml <...>`. To detect this, each rendering is parsed again
+and compared with the original, so a listing never loses information. XML is also used for an object with characters
+that could spoof terminal output, because XML can write them as character references.
+
+The ids of attribute sets and rules are shown only if something refers to them.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ HIDDEN_VALUE = "******"
 
 
 def render(found: Object, how: Rendering, *, single_line: bool = False) -> str:
-    """The object's lines without a final newline."""
+    """Return the object's text, without a final newline."""
     plain = Rendering(referenced=how.referenced, nodes=how.nodes)
     first = found.element.find(".//rule//rule") if found.element.tag != "rule" else None
     says_all = first is None and (not how.checked or _says_all(found, _lines(found, plain), how.nodes))
@@ -41,12 +43,12 @@ def render(found: Object, how: Rendering, *, single_line: bool = False) -> str:
 
 
 def is_xml(rendered: str) -> bool:
-    """Whether the language cannot say it."""
+    """Return whether a rendered object had to fall back to XML."""
     return any(line.startswith("xml ") for line in rendered.split("\n"))
 
 
 def obscure(root: Element, how: Rendering) -> None:
-    """Replace the secrets below an element by masks."""
+    """Mask the secrets under an element, in place."""
     for element in root.iter("nvpair", "recipient"):
         if (value := element.get("value")) is not None:
             is_hidden = element.tag == "nvpair" and how.hidden(element.get("name") or "")
@@ -56,7 +58,8 @@ def obscure(root: Element, how: Rendering) -> None:
 def _xml_line(element: Element, how: Rendering) -> str:
     copied = etree.fromstring(etree.tostring(element, with_tail=False))
     obscure(copied, how)
-    if copied.tag == "meta_attributes":  # which defaults they are is told by what is around them
+    # only the parent element shows whether these are rsc_defaults or op_defaults
+    if copied.tag == "meta_attributes":
         holder = etree.Element(str(getattr(element.getparent(), "tag", "rsc_defaults")))
         holder.append(copied)
         copied = holder
@@ -95,7 +98,7 @@ def _primitive(element: Element, how: Rendering) -> tuple[str, list[str]]:
 
 
 def agent_name(element: Element) -> str:
-    """`IPaddr2` for ocf:heartbeat:IPaddr2, else with class and provider."""
+    """Return the agent's name for display: just the type for ocf:heartbeat agents (`IPaddr2`), otherwise the full name."""
     standard, provider, kind = element.get("class") or "", element.get("provider"), element.get("type") or ""
     if standard == "ocf" and provider == "heartbeat":
         return kind
@@ -211,7 +214,7 @@ def _role(element: Element, how: Rendering) -> tuple[str, list[str]]:
 
 
 def _shortcut_of(xpath: str) -> str:
-    """The word for a well-known XPath, else `xpath:"..."`."""
+    """Return the ACL shortcut for a well-known XPath, or else the XPath with the prefix `xpath:`."""
     for name, forms in SHORTCUTS.items():
         for form in forms:
             if form is None:
@@ -269,6 +272,7 @@ def _selected(element: Element) -> str:
     return " ".join([name, "{", *(word(each.get("name") or "") for each in element.iterchildren("attribute")), "}"])
 
 
+# Keyword -> formatter. Each formatter returns the rest of the first line, and the continuation lines.
 _RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
     "node": _node,
     "rsc_template": _primitive,
@@ -295,6 +299,7 @@ _RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
 
 
 def _says_all(found: Object, lines: list[str], nodes: Sequence[str]) -> bool:
+    """Return whether the lines are safe to print and parse back into an equivalent object."""
     if any(one_line(line) != line for line in lines):
         return False
     context = Context(find=lambda id: None, agent=_agent_as_written, old_acls=True)
@@ -317,7 +322,11 @@ def _agent_as_written(spec: str) -> tuple[str, str | None, str]:
 
 
 def meaning(element: Element) -> tuple[object, ...]:
-    """An element without what nobody named: ids of parts, defaults written out, the resources inside a container."""
+    """Return a form of an element for comparing meanings.
+
+    It leaves out the ids of inner elements, attributes that only spell out a default, and the definitions of a
+    container's members.
+    """
     return _meaning(element, top=True)
 
 

@@ -1,4 +1,8 @@
-"""Sets of names and values, rules, dates and constraints as text. `Rendering` says how they are written."""
+"""Render attribute sets, rules, date expressions and constraints in the crm configuration language.
+
+`Rendering` holds the output options. The constraint formatters return the rest of the first line and a list of
+continuation lines, as `render` expects.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +22,15 @@ _CODES = {"keyword": "36", "id": "1", "name": "34", "value": "32", "score": "35"
 
 
 class Style(msgspec.Struct, frozen=True, kw_only=True):
-    """How a listing is dressed: plain, in colours, keywords in capitals."""
+    """The highlighting of a listing: plain, in colour, or with keywords in upper case."""
 
     color: bool = False
     uppercase: bool = False
 
     def dress(self, part: str, text: str) -> str:
-        """A text in the style of its part. `part`: keyword, id, name, value, score or right."""
+        """Return `text` styled as the given syntax `part`: keyword, id, name, value, score or right (an ACL
+        permission).
+        """
         if self.uppercase and part == "keyword":
             text = text.upper()
         return f"\x1b[{_CODES[part]}m{text}\x1b[0m" if self.color and text else text
@@ -38,23 +44,26 @@ def style_for(display: str) -> Style:
 
 
 class Rendering(msgspec.Struct, frozen=True, kw_only=True):
-    """How objects are written as text. `hidden`: whether the value of an attribute is obscured. `referenced`: ids that something refers to.
-    `nodes`: names of the nodes, so that a topology that is the same for all can be shown once."""
+    """Options for rendering objects as text."""
 
-    hidden: Callable[[str], bool] = lambda name: False
-    referenced: Collection[str] = ()
+    hidden: Callable[[str], bool] = lambda name: False  # attribute name -> whether its value is masked
+    referenced: Collection[str] = ()  # ids that something refers to
+    # node names, so that a fencing topology that is the same for all nodes is shown once
     nodes: Sequence[str] = ()
     style: Style = msgspec.field(default=PLAIN)
-    checked: bool = True  # parse again and compare; off where the text is only looked at
-    masks_urls: bool = False  # whether the secrets inside URLs are obscured
+    checked: bool = True  # parse the output again and compare; off if the text is only displayed
+    masks_urls: bool = False  # whether secrets inside URLs are masked
 
     def shown(self, value: str) -> str:
-        """Return a value as it is shown when its name does not hide it."""
+        """Return the display form of a value whose name does not mark it as a secret."""
         return mask_urls(value) if self.masks_urls else value
 
 
 def attribute_set(element: Element, how: Rendering, *, params: str = "params") -> str:
-    """`params a=1 b=2`, with id, score and rules where they matter. `params`: the word for instance attributes."""
+    """Format an attribute set as in `params a=1 b=2`, with its id, score and rules where needed.
+
+    `params` is the keyword to use for instance attributes.
+    """
     keyword = _KEYWORDS.get(str(element.tag), str(element.tag))
     words = [how.style.dress("keyword", params if keyword == "params" else keyword)]
     if element.get("id-ref") is not None:
@@ -86,7 +95,7 @@ def pair_text(name: str, value: str, how: Rendering) -> str:
 
 
 def score_text(score: str) -> str:
-    """`inf` for INFINITY."""
+    """Return the score with INFINITY shortened to `inf`."""
     return score.replace("INFINITY", "inf")
 
 
@@ -157,7 +166,10 @@ def _score(element: Element, how: Rendering) -> str:
 
 
 def _sets(sets: list[Element], attribute: str, how: Rendering) -> list[str]:
-    """The words of resource sets. Plain sets side by side would read as one: such a one stands in brackets, `( a b sequential=true )`."""
+    """Return the tokens for a constraint's resource sets.
+
+    Adjacent plain sets would be parsed as one, so such a set is written in parentheses: `( a b sequential=true )`.
+    """
     words: list[str] = []
     before: str | None = None
     for place, each in enumerate(sets):
@@ -179,6 +191,7 @@ def _sets(sets: list[Element], attribute: str, how: Rendering) -> list[str]:
 
 
 def _is_plain(each: Element) -> bool:
+    """Return whether a set has the default `sequential` and `require-all`, and so needs no brackets."""
     return is_true(each.get("sequential"), True) and is_true(each.get("require-all"), True)
 
 

@@ -1,7 +1,9 @@
-"""primitive, rsc_template, group, clone, ms and bundle: words to elements.
+"""Parse the resource statements (primitive, rsc_template, group, clone, ms and bundle) into CIB elements.
 
-Members of containers come back as empty elements that carry only the id (`<primitive id="x"/>` under a mark), because
-the resource itself is moved by whoever puts the container into a document. Source: crm(8), "configure".
+The members of a container are returned as empty placeholder elements that carry only an id (`<member id="x"/>`). The
+code that inserts the container into a CIB moves the real resources into it.
+
+Source: crm(8), "configure".
 """
 
 from __future__ import annotations
@@ -12,7 +14,7 @@ from .kinds import Element
 from .lexer import LanguageError, Words, did_you_mean
 from .sets import Context, attribute_set, nvpair, pair, pair_of, resolve
 
-MEMBER = "member"  # tag of a placeholder in a parsed container
+MEMBER = "member"  # the tag of a member placeholder in a parsed container
 CONTAINER_ENGINES = ("docker", "podman", "rkt")
 OP_ATTRIBUTES = (
     "interval",
@@ -33,7 +35,7 @@ _OP_PARTS = ("op_params", "op_meta")
 _ENDS = (
     *_PARTS,
     *_OP_PARTS,
-)  # what ends a list of attributes: the words of operations are no names, wherever they stand
+)  # keywords that end an attribute list; the operation keywords are never attribute names, wherever they appear
 
 
 def primitive(words: Words, context: Context) -> Element:
@@ -66,7 +68,7 @@ def set_id(element: Element, words: Words) -> None:
 
 
 def bare_id(text: str) -> str:
-    """`x` of `x`, `$id=x` and `id=x`, which is what a Unix shell leaves of the second, quoted or not."""
+    """Return `x` for `x`, `$id=x` or `id=x`. The last form is what a Unix shell can leave of `$id=x`, quoted or not."""
     return text.removeprefix("$").removeprefix("id=") if text.startswith(("$id=", "id=")) else text
 
 
@@ -104,7 +106,9 @@ def _body(words: Words, element: Element, context: Context) -> None:
 
 
 def _raise_requirements(element: Element) -> None:
-    """`requires` of an operation, an old spelling, is the resource's; what the resource says itself stays."""
+    """Move the legacy `requires` attribute of operations to the resource's meta attributes, unless the resource sets it
+    already.
+    """
     for each in element.iterfind("operations/op"):
         value = each.get("requires")
         if value is None:
@@ -129,7 +133,7 @@ def _operations(words: Words, element: Element, known: Element | None, context: 
 
 
 def operation(words: Words, context: Context) -> Element:
-    """What stands behind `op`: name, attributes; others are instance attributes of the operation."""
+    """Parse what follows `op`: the operation's name and attributes. Unknown attributes become its instance attributes."""
     name = words.take("the name of an operation")
     if pair_of(name) or name.startswith("$"):
         raise words.error("expected the name of an operation", near=name)
@@ -199,7 +203,7 @@ def master(words: Words, context: Context) -> Element:
 
 
 def promotable(words: Words, context: Context) -> Element:
-    """Today's way to a promotable clone in one word."""
+    """Parse `promotable`, the shorthand for a clone with `promotable=true`."""
     element = _clone(words, context, "clone")
     meta = element.find("meta_attributes")
     if meta is None:
@@ -220,7 +224,9 @@ def _clone(words: Words, context: Context, tag: str) -> Element:
 
 
 def _container_body(words: Words, element: Element, context: Context) -> None:
-    """Sets go in front of the members, as the schema of old has it."""
+    """Parse a group's or clone's description and attribute sets. The sets go before the members, as older schemas
+    require.
+    """
     description(words, element)
     place = 0
     first = words.peek()
@@ -270,7 +276,7 @@ def _plain(words: Words, element: Element) -> None:
 
 
 def monitor(words: Words) -> tuple[str, Element]:
-    """`monitor RSC[:ROLE] INTERVAL[:TIMEOUT]`: the resource and the operation for it."""
+    """Parse `monitor RSC[:ROLE] INTERVAL[:TIMEOUT]`, and return the resource id and the `op` element."""
     words.need(2, "RSC[:ROLE] INTERVAL[:TIMEOUT]")
     name, colon, role = words.take("a resource").partition(":")
     interval = words.take("an interval")

@@ -1,7 +1,8 @@
-"""Sets of names and values (params, meta, utilization, properties) with their scores and rules: words to elements.
+"""Parse attribute sets (params, meta, utilization and properties), with their scores and rules, into CIB elements.
 
-`attr_list :: [$id=<id>] [<score>:] [rule ...] <name>=<value> ... | $id-ref=<id>`; a name alone is a pair without a
-value, `$id:name=value` gives the pair an id, and `@id` or `@id:name` refers to it.
+The grammar is `attr_list :: [$id=<id>] [<score>:] [rule ...] <name>=<value> ... | $id-ref=<id>`. A bare name is a pair
+without a value. `$id:name=value` gives the pair an id, and `@id` or `@id:name` refers to such a pair.
+
 Source: crm(8), "Syntax: Attribute list", "Syntax: Rule expressions".
 """
 
@@ -51,15 +52,17 @@ _DATE_OPERATIONS = {
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True):
-    """What parsing needs of the configuration it is for: `find` an element by its id (None: there is none)."""
+    """What the parsers need to know about the configuration that they parse for."""
 
-    find: Callable[[str], Element | None]
-    agent: Callable[[str], tuple[str, str | None, str]]
-    old_acls: bool = False
+    find: Callable[[str], Element | None]  # id -> element, or None if there is none
+    agent: Callable[[str], tuple[str, str | None, str]]  # agent name as typed -> (class, provider, type)
+    old_acls: bool = False  # whether the schema has the legacy ACL syntax
 
 
 def score_value(text: str) -> tuple[str, str]:
-    """The attribute for a score and its value: a number, INFINITY, or the name of a node attribute."""
+    """Return the XML attribute name and value for a score, which is a number, INFINITY, or the name of a node
+    attribute.
+    """
     if _NUMBER.fullmatch(text):
         return "score", text
     match = _INFINITE.fullmatch(text)
@@ -70,13 +73,13 @@ def score_value(text: str) -> tuple[str, str]:
 
 
 def pair_of(text: str) -> tuple[str, str] | None:
-    """("name", "value") of `name=value`."""
+    """Split `name=value` into (name, value), or return None if the text is not a pair."""
     match = _PAIR.fullmatch(text)
     return (match[1], match[2]) if match else None
 
 
 def attribute_set(words: Words, tag: str, context: Context, stop: Sequence[str] = ()) -> Element:
-    """A set up to the first word of `stop` (or what cannot belong to it)."""
+    """Parse an attribute set, up to the first keyword in `stop` or the first token that cannot belong to the set."""
     element = etree.Element(tag)
     _ids(words, element, tag, context)
     if element.get("id-ref") is not None:
@@ -103,7 +106,9 @@ def _ids(words: Words, element: Element, tag: str, context: Context) -> None:
 
 
 def resolve(name: str, tag: str, context: Context) -> str:
-    """The id of the set that `name` means: its own, or that of the object which has one."""
+    """Return the id of the set that `name` refers to. `name` is the id of either the set itself or an object that
+    contains one.
+    """
     found = context.find(name)
     if found is not None and found.tag != tag:
         inner = found.find(tag)
@@ -113,7 +118,7 @@ def resolve(name: str, tag: str, context: Context) -> str:
 
 
 def pairs(words: Words, element: Element, stop: Sequence[str] = ()) -> int:
-    """Pairs appended to `element`; how many. A name alone has no value."""
+    """Parse name-value pairs, append them to `element`, and return their number. A bare name is a pair without a value."""
     count = 0
     while True:
         text = words.peek()
@@ -128,7 +133,7 @@ def pairs(words: Words, element: Element, stop: Sequence[str] = ()) -> int:
 
 
 def pair(text: str, words: Words) -> Element | None:
-    """The element of one word; None for a word that belongs to what follows."""
+    """Return the nvpair element for one token, or None if the token belongs to the syntax that follows."""
     if text.startswith("@"):
         reference, _, name = text[1:].partition(":")
         element = etree.Element("nvpair")
@@ -165,7 +170,7 @@ def nvpair(name: str, value: str | None) -> Element:
 
 
 def rule(words: Words, context: Context) -> Element:
-    """What stands behind the word `rule`: ids, role, score, expressions."""
+    """Parse what follows the keyword `rule`: ids, role, score and expressions."""
     element = etree.Element("rule")
     _ids(words, element, "rule", context)
     if element.get("id-ref") is not None:
@@ -246,6 +251,7 @@ def _date(words: Words) -> Element:
 
 
 def _date_pairs(words: Words, where: dict[str, Element]) -> int:
+    """Parse pairs while their names are in `element_by_name`, set each on its element, and return their number."""
     count = 0
     while (text := words.peek()) is not None:
         found = pair_of(text)

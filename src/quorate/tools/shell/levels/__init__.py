@@ -1,10 +1,11 @@
-"""The levels of the shell: what a level and a command are, and the table of levels by name.
+"""The levels (submenus) of the crm shell: the `Level` and `Command` types, and the table of levels.
 
-A module of this package has one name that counts, `LEVEL`; it is imported when somebody goes there. A command is a function of the
-session and the words behind its name; it prints through the session and returns an exit code: 0, or 1 where it failed. What ends a
-command early is `CommandFailed` (its message gets `ERROR: ` in front; the shell's exit code is 1, as crmsh's is).
+Each level module in this package exports `LEVEL` and is imported when the user enters that level. A command is a
+function that takes the session and the arguments after the command's name. It prints through the session and returns 0,
+or 1 on failure. To abort, it raises `CommandFailed`; the shell then prints the message after `ERROR: ` and exits with
+1, as crmsh does.
 
-    def _standby(session: Session, words: list[str]) -> int: ...
+    def _standby(session: Session, args: list[str]) -> int: ...
 
     LEVEL = Level(
         name="node",
@@ -15,8 +16,8 @@ command early is `CommandFailed` (its message gets `ERROR: ` in front; the shell
         ),
     )
 
-`LEVELS` is the whole table: name, module, and whether it is reached from the top. A level that stands only below another one is entered
-through that one's `sublevels`. Commands that stand at the top (`crm status`, `crm verify`) are those of the level `root`.
+`LEVELS` maps each level's name to its module. A level that is not reachable from the top is entered through its
+parent's `sublevels`. The top-level commands (`crm status`, `crm verify`) belong to the level `root`.
 """
 
 from __future__ import annotations
@@ -29,25 +30,22 @@ import msgspec
 from ..session import Session
 
 Run = Callable[[Session, list[str]], int]
-# The words behind the command's name, the last one being typed (perhaps ""): what may stand in its place, unfiltered.
+# A completer gets the arguments after the command's name, the last of which is being typed (and may be ""). It returns
+# all candidates for that argument, unfiltered.
 Complete = Callable[[Session, list[str]], Iterable[str]]
 
 
 class Command(msgspec.Struct, frozen=True, kw_only=True):
-    """A command of the shell. `usage`: the arguments, without the name. `example`: a whole line that works, as typed at the top level.
-
-    `aliases` are today's other names (they are completed and listed in the help); `older` are spellings of former
-    versions: they work, and a note names today's.
-    """
+    """A command of the shell."""
 
     name: str
     run: Run
-    usage: str = ""
+    usage: str = ""  # the arguments, without the command's name
     summary: str = ""
-    example: str = ""
+    example: str = ""  # a complete working line, as typed at the top level
     details: str = ""
-    aliases: tuple[str, ...] = ()
-    older: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()  # other current names; they are completed and listed in the help
+    older: tuple[str, ...] = ()  # deprecated names; they still work, and a note gives the current name
     complete: Complete | None = None
     hidden: bool = False
 
@@ -57,19 +55,20 @@ class Command(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Level(msgspec.Struct, frozen=True, kw_only=True):
-    """A level of the shell with its commands. `sublevels`: names in the registry that can be entered from here. `enter` runs before the
-    first command of a visit, `leave` when the visit ends (the end of the input counts, too); both give an exit code."""
+    """A level of the shell, with its commands."""
 
     name: str
     summary: str
     commands: tuple[Command, ...]
     aliases: tuple[str, ...] = ()
-    sublevels: tuple[str, ...] = ()
+    sublevels: tuple[str, ...] = ()  # keys of `LEVELS` that can be entered from this level
+    # runs on entering the level, before the first command; returns an exit code
     enter: Callable[[Session], int] | None = None
+    # runs on leaving the level, also at the end of the input; returns an exit code
     leave: Callable[[Session], int] | None = None
 
     def find(self, word: str) -> Command | None:
-        """The command by one of its names, or by today's name with `-` and `_` exchanged. None: there is none."""
+        """Return the command that has this name, or None. `-` and `_` are interchangeable."""
         wanted = word.replace("-", "_")
         for command in self.commands:
             if any(name.replace("-", "_") == wanted for name in command.names):
@@ -77,7 +76,7 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
         return None
 
     def names(self) -> Iterator[str]:
-        """What may be typed: names and aliases of the commands that are not hidden, then of the levels below."""
+        """Yield what can be typed at this level: the names and aliases of the visible commands, then the sublevels."""
         for command in self.commands:
             if not command.hidden:
                 yield command.name
@@ -107,7 +106,7 @@ ALIASES: dict[str, str] = {"report": "history"}
 
 
 def level(name: str) -> Level:
-    """KeyError for a level that there is not."""
+    """Import and return a level by its name or alias. Raises KeyError if there is no such level."""
     found = importlib.import_module(f"{__name__}.{LEVELS[ALIASES.get(name, name)]}").LEVEL
     assert isinstance(found, Level)
     return found
@@ -118,7 +117,7 @@ def is_level(name: str) -> bool:
 
 
 def full_name(word: str, among: Iterable[str]) -> str | None:
-    """The one of these levels that is meant by the beginning of its name; None when there is none, or more than one."""
+    """Return the level in `among` that `word` names or abbreviates, or None if there is no match or more than one."""
     found = [name for name in among if name.startswith(word)]
     return word if word in found else found[0] if len(found) == 1 and len(word) > 1 else None
 

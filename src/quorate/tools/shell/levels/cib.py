@@ -1,4 +1,6 @@
-"""The level `cib`: shadow configurations, in which changes can be tried before the cluster gets them."""
+"""The shell level `cib`, which manages shadow configurations: copies of the CIB for trying changes before the cluster
+gets them.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +25,7 @@ def _complete(session: Session, words: list[str]) -> Iterable[str]:
 
 
 def _existing(session: Session, name: str) -> str:
+    """Return the path of a shadow configuration. Raises CommandFailed if it does not exist."""
     path = shadow_path(session.call, name)
     if not os.path.exists(path):
         meant = did_you_mean(name, shadow_names(session.call))
@@ -35,7 +38,7 @@ def _current(session: Session) -> str | None:
 
 
 def _new(session: Session, words: list[str]) -> int:
-    """`new NAME [withstatus] [force] [empty]`; the new one is used from then on."""
+    """Run `new NAME [withstatus] [force] [empty]`: create a shadow configuration and switch to it."""
     options = {word for word in words[1:] if word.lstrip("-") in ("withstatus", "force", "empty")}
     if not words or len(options) != len(words) - 1:
         raise session.usage("cib new NAME [withstatus] [force] [empty]")
@@ -51,6 +54,7 @@ def _new(session: Session, words: list[str]) -> int:
 
 
 def use(session: Session, name: str | None) -> None:
+    """Switch to the shadow configuration `name`, or to the live cluster for None, "" or "live"."""
     if name is None or name in LIVE:
         session.use_shadow(None)
         return
@@ -93,7 +97,7 @@ def _delete(session: Session, words: list[str]) -> int:
 
 
 def _commit(session: Session, words: list[str]) -> int:
-    """The shadow's configuration becomes the cluster's, after a check."""
+    """Verify a shadow configuration and commit it to the cluster."""
     name = words[0] if words else _current(session)
     if name is None or len(words) > 1:
         raise session.usage("cib commit [NAME]")
@@ -128,7 +132,7 @@ def _list(session: Session, words: list[str]) -> int:
 
 
 def _import(session: Session, words: list[str]) -> int:
-    """A file with a CIB becomes a shadow configuration."""
+    """Create a shadow configuration from a CIB file and switch to it."""
     if len(words) not in (1, 2):
         raise session.usage("cib import FILE [NAME]")
     name = words[1] if len(words) == 2 else os.path.basename(words[0])

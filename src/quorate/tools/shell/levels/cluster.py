@@ -1,6 +1,7 @@
-"""The level `cluster`: the cluster as a whole. What it does reaches other nodes over the cluster's own channel, never ssh.
+"""The shell level `cluster`: status, health checks, and starting, stopping, adding and removing nodes.
 
-A node that does not run cannot be reached that way, so it is started on itself; that is said, not tried.
+Commands reach other nodes over the cluster's own channel, never over ssh. A stopped node cannot be reached that way, so
+the user is told to start it locally.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def _status(session: Session, words: list[str]) -> int:
 
 
 def _health(session: Session, words: list[str]) -> int:
-    """One line for each thing that was looked at; 1 when one of them is not as it should be."""
+    """Print one line for each health check, and return 1 if any check fails."""
     facts = _facts(session)
     absent = [node.name for node in facts.nodes if not (node.in_view and node.manager)]
     down = [f"{link.peer} over {link.link}" for link in facts.links if not link.up]
@@ -70,7 +71,9 @@ def _health(session: Session, words: list[str]) -> int:
 
 
 def _safety(session: Session) -> list[tuple[str, bool, str]]:
-    """What the doctor calls unsafe, each in a line; of the rest only how much there is."""
+    """Return a failed check for each finding that `quorate doctor` rates as unsafe. If there are none, return its
+    summary.
+    """
     try:
         gathered = gather(_config(session), None, session.call.environ)
     except SettingsError as error:
@@ -102,7 +105,7 @@ def _failures(session: Session) -> tuple[str, bool, str]:
 
 
 def _start(session: Session, words: list[str]) -> int:
-    """Start the cluster on this node, by systemd where that runs. For another node, the user is told to start it there."""
+    """Start the cluster on this node through systemd. For another node, tell the user to start it there."""
     if words:
         return session.error(
             f"{', '.join(words)} cannot be reached before the program runs there; "
@@ -129,8 +132,11 @@ def _start_here(session: Session) -> int:
 
 
 def _stop(session: Session, words: list[str]) -> int:
-    """Stop the cluster on nodes. Each node is emptied and leaves; its program ends with it, and then the command. What that costs is said
-    before, and has to be wanted."""
+    """Stop the cluster on the given nodes, and wait until they have left.
+
+    Each node hands over its resources, leaves the cluster and exits. If that would cost quorum or a service, the user
+    is warned first and must confirm.
+    """
     forced = session.options.force or "--force" in words
     words = [word for word in words if word != "--force"]
     facts = _facts(session)
@@ -142,7 +148,7 @@ def _stop(session: Session, words: list[str]) -> int:
     running = [node.name for node in facts.nodes if node.manager]
     if not _is_worth_it(session, facts, [name for name in names if name in running], forced):
         return session.error("nothing was done; to stop all the same: crm cluster stop --force")
-    # This node is the last one, as the others are told through it.
+    # Stop this node last, because the requests to the other nodes go through it.
     for name in sorted((n for n in names if n in running), key=lambda n: n == facts.node):
         session.backend.request("shutdown", node=name)
         session.info(f"{name} is asked to hand over its resources and leave")
@@ -152,7 +158,7 @@ def _stop(session: Session, words: list[str]) -> int:
 
 
 def _see_out(session: Session, here: str, leaving: set[str]) -> int:
-    """Wait until the nodes have left, so that what is typed next finds them stopped."""
+    """Wait until the nodes have left, so that the next command finds them stopped."""
     if staying := who_stays(leaving, lambda: _present(session, here)):
         return session.error(
             f"{' '.join(staying)}: not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it"
@@ -161,10 +167,12 @@ def _see_out(session: Session, here: str, leaving: set[str]) -> int:
 
 
 def _present(session: Session, here: str) -> set[str]:
-    """The nodes that are present, as this node sees them, while it can be asked."""
+    """Return the members as this node sees them. Once its manager stops answering, return only this node until it has
+    exited.
+    """
     try:
         settings = read_settings(_config(session))
-    except SettingsError:  # this user may not read it
+    except SettingsError:  # this user may not have permission to read the file
         settings = None
     if settings is None or is_running(settings):
         try:
@@ -175,12 +183,14 @@ def _present(session: Session, here: str) -> set[str]:
 
 
 def _is_worth_it(session: Session, facts: protocol.StatusReply, leaving: list[str], forced: bool) -> bool:
-    """Whether nothing is lost by it, or somebody wants it all the same."""
+    """Return whether to stop the nodes: either it costs neither quorum nor a service, or the user forces or confirms
+    it.
+    """
     if not leaving:
         return True
     try:
         settings = read_settings(_config(session))
-    except SettingsError:  # a user who may not read it, or a file that is being edited: plain majority then
+    except SettingsError:  # no permission, or the file is being edited: assume simple majority quorum
         settings = None
     cib, now = session.cib(), int(session.call.wall())
     cost = cost_of_leaving(cib, facts, settings, leaving, now)
@@ -217,24 +227,27 @@ def _wait_for_startup(session: Session, words: list[str]) -> int:
         time.sleep(STEP_SECONDS)
 
 
-_REMOVAL_OPTIONS = ("-c", "--cluster-node", "-y", "--yes", "-F", "--force", "-q", "--quiet")  # crmsh's
+# the options that crmsh accepts
+_REMOVAL_OPTIONS = ("-c", "--cluster-node", "-y", "--yes", "-F", "--force", "-q", "--quiet")
 
 
 def _remove(session: Session, words: list[str]) -> int:
-    """Remove nodes as crmsh does: they are emptied, stopped, and taken out of the settings of all. Ends at the first for which that
-    fails."""
+    """Remove nodes as crmsh does: drain each one, stop it, and delete it from the settings of all nodes.
+
+    Stop at the first node that cannot be removed.
+    """
     if "--qdevice" in words:
         return session.error(
             "`quorate arbiters` shows who is asked beside the nodes, and `quorate arbiter remove NAME` takes one out"
         )
-    names = [word for word in words if not word.startswith("-")]  # also the one after -c
+    names = [word for word in words if not word.startswith("-")]  # includes the name after -c
     if not names or any(word.startswith("-") and word not in _REMOVAL_OPTIONS for word in words):
         raise session.usage("cluster remove [--yes] [--force] NODE ...")
     forced = session.options.force or "-F" in words or "--force" in words
     is_wanted = forced or "-y" in words or "--yes" in words
     is_up = {node.name: node.in_view for node in _facts(session).nodes}
     for name in names:
-        if name not in is_up:  # a remote node, or one that only the configuration still knows
+        if name not in is_up:  # a remote node, or one that is left only in the CIB
             code = session.command("crm_node", "--remove", name, *(["--force"] if forced else []))
         elif is_wanted or _may_go(session, name, is_up[name]):
             code = _take_out(session, name, forced)
@@ -247,7 +260,10 @@ def _remove(session: Session, words: list[str]) -> int:
 
 
 def _may_go(session: Session, name: str, is_up: bool) -> bool:
-    """Whether a node may be removed. Whoever can be asked is asked; a script may forget a node that has left, as ever."""
+    """Return whether a node may be removed.
+
+    An interactive user is asked. A script may remove a node that is down without confirmation, as it always could.
+    """
     if session.ask is None:
         if is_up:
             session.error(f"{name} is up; to stop and remove it: crm cluster remove {name} --yes")
@@ -259,7 +275,7 @@ def _may_go(session: Session, name: str, is_up: bool) -> bool:
 
 
 def _take_out(session: Session, name: str, forced: bool) -> int:
-    """Remove a node by `quorate node remove`, and say what that says as this shell says it."""
+    """Remove a node with `quorate node remove`, and relay that command's output in the shell's message format."""
     session.info(f"removing {name}")
     words = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
     done = subprocess.run(
@@ -296,13 +312,16 @@ def _invite(session: Session, words: list[str]) -> int:
 
 
 def _join(session: Session, words: list[str]) -> int:
-    if not words or words[0] in ("-c", "--cluster-node"):  # as crmsh has it
+    if not words or words[0] in ("-c", "--cluster-node"):  # crmsh's syntax
         return session.error("`crm cluster invite`, on a node that has its files, prints the line to type here")
     return _quorate(session, "join", words)
 
 
 def _quorate(session: Session, subcommand: str, words: list[str]) -> int:
-    """A subcommand of `quorate` in a process of its own: it writes files or waits, and has the screen where there is one."""
+    """Run a subcommand of `quorate` in a child process, because it writes files or waits.
+
+    In an interactive session the child writes directly to the terminal.
+    """
     has_screen = session.call.interactive
     if has_screen:
         sys.stdout.flush()
@@ -326,7 +345,7 @@ def _program(subcommand: str, words: list[str]) -> list[str]:
 
 
 def _elsewhere(remedy: str) -> Run:
-    """A command for what crmsh does over ssh. It says who does it here instead. Nothing is done, and the exit code says so."""
+    """Return a stub for a command that crmsh runs over ssh. The stub only prints `remedy`, the alternative, and fails."""
 
     def run(session: Session, words: list[str]) -> int:
         return session.error(remedy)

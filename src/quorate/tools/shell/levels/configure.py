@@ -1,4 +1,8 @@
-"""The level `configure`: objects of the configuration, staged until they are committed."""
+"""The `configure` level of the crm shell: commands that define, delete and rename configuration objects.
+
+Changes are staged in the session and reach the cluster only on `commit`. The level's other commands are in the
+`configure_*` modules, and `LEVEL` collects them all.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ def say_notes(session: Session, notes: Iterable[str]) -> None:
 
 
 def create(session: Session, keyword: str, words: list[str]) -> int:
-    """One object from a line. What is risky or spelled in an old way is said."""
+    """Stage one object from a line of the configuration language, and point out risky settings and outdated spellings."""
     staged = session.staged
     line = [keyword_of(keyword) or keyword, *words]
     for text in advice.on_words([keyword, *words]):
@@ -38,7 +42,7 @@ def create(session: Session, keyword: str, words: list[str]) -> int:
 
 
 def _say_maintenance(session: Session, words: list[str]) -> None:
-    """Who has a maintenance attribute of its own does not follow the cluster's."""
+    """If `args` set `maintenance-mode`, list the resources whose own `maintenance` attribute overrides it."""
     if not any(word.startswith("maintenance-mode=") for word in words):
         return
     own = [
@@ -135,6 +139,7 @@ def _object_command(
     older: tuple[str, ...] = (),
     hidden: bool = False,
 ) -> Command:
+    """Build the command that defines an object of the kind `keyword`."""
     return Command(
         name=keyword,
         usage=usage,

@@ -1,4 +1,7 @@
-"""configure: set, erase, default-timeouts, assist: changes that are no line of the configuration language."""
+"""The `configure` commands `set`, `erase`, `default-timeouts` and `assist`.
+
+They change the staged (not yet committed) configuration without taking a line of the configuration language.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,10 @@ _ONCE = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 
 
 def refuse_active(session: Session, names: list[str]) -> None:
-    """Resources that run somewhere are not deleted or renamed (CommandFailed), unless that is forced."""
+    """Raise CommandFailed if one of the named resources is running, so that it is not deleted or renamed.
+
+    The check is skipped with `--force`, and when the session does not work on the live cluster.
+    """
     if session.options.force or not session.live:
         return
     from ...commands import resources
@@ -45,6 +51,7 @@ def refuse_active(session: Session, names: list[str]) -> None:
 
 
 def add_operation(configuration: Element, primitive: Element, operation: Element) -> None:
+    """Append `operation` to the operations of `primitive`, and assign the ids that are missing."""
     operations = primitive.find("operations")
     if operations is None:
         operations = etree.SubElement(primitive, "operations")
@@ -58,7 +65,7 @@ def _set(session: Session, words: list[str]) -> int:
     path, value = words
     parts = path.split(".")
     staged = session.staged
-    for cut in range(len(parts) - 1, 0, -1):  # an id may have dots in it
+    for cut in range(len(parts) - 1, 0, -1):  # An id may contain dots, so try the longest prefix first.
         found = find(staged.configuration, ".".join(parts[:cut]))
         if found is not None:
             break
@@ -78,13 +85,14 @@ def _set(session: Session, words: list[str]) -> int:
 
 
 def _set_pair(found: Object, name: str, value: str) -> None:
+    """Change the value of an existing attribute of `obj`. Raises LanguageError if there is no such attribute."""
     pairs = [
         pair
         for tag in ("instance_attributes", "meta_attributes", "utilization")
         for pair in found.element.iterfind(f"{tag}/nvpair")
         if pair.get("name") == name
     ] + [pair for pair in found.element.iterchildren("nvpair") if pair.get("name") == name]
-    if not pairs:  # a group or clone stands for what it holds
+    if not pairs:  # For a group or clone, fall back to the attributes of its members.
         pairs = [pair for pair in found.element.iterfind(".//nvpair") if pair.get("name") == name]
     if not pairs:
         known = [p.get("name") or "" for p in found.element.iterfind("*/nvpair")]
@@ -96,7 +104,10 @@ def _set_pair(found: Object, name: str, value: str) -> None:
 
 
 def _set_operation(session: Session, found: Object, rest: list[str], value: str) -> None:
-    """One that is done once is there without being written: its first value makes it."""
+    """Set an attribute of an operation. `path_parts` is [OPERATION, NAME] or [OPERATION, INTERVAL, NAME].
+
+    A non-recurring operation such as `start` exists implicitly, so its element is created when its first value is set.
+    """
     operations = [op for op in found.element.iterfind("operations/op") if op.get("name") == rest[0]]
     if (
         not operations
@@ -152,8 +163,10 @@ def _default_timeouts(session: Session, words: list[str]) -> int:
 
 
 def _advised_timeouts(session: Session, found: Object) -> None:
-    """Give a primitive's operations the timeouts that its agent advises. Fence devices stay as they are: the cluster has timeouts of its
-    own for them."""
+    """Give a primitive's operations that have no timeout the one that its agent advises.
+
+    Fence devices are left unchanged, because the cluster has its own timeouts for them.
+    """
     if found.element.get("class") == "stonith":
         return
     template = find(session.staged.configuration, found.element.get("template") or "")
@@ -197,6 +210,7 @@ def _assist(session: Session, words: list[str]) -> int:
 
 
 def _common_template(session: Session, names: list[str]) -> str:
+    """Create a template for primitives that use the same agent, make them refer to it, and return its id."""
     staged = session.staged
     if not names:
         raise session.usage("assist template PRIMITIVE ...")
@@ -227,6 +241,9 @@ def _common_template(session: Session, names: list[str]) -> str:
 
 
 def _weak_bond(session: Session, names: list[str]) -> None:
+    """Colocate the named resources with a new Dummy resource, so that they share a node without depending on each
+    other.
+    """
     staged = session.staged
     for name in names:
         found = find(staged.configuration, name)

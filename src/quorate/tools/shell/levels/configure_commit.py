@@ -1,4 +1,8 @@
-"""configure: verify, diff, commit, ptest, refresh, schema and what else looks at the whole configuration."""
+"""The `configure` commands that work on the whole configuration: `verify`, `diff`, `commit`, `ptest`, `refresh`,
+`schema` and others.
+
+"Staged" changes are those that were made in this session and are not yet committed to the cluster.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,7 @@ SCHEMAS = (
 
 
 def say_findings(session: Session, findings: list[Remark]) -> bool:
-    """Whether there was no error among them."""
+    """Print the findings of a configuration check, and return True if none of them is an error."""
     for finding in findings:
         if finding.error:
             session.error(finding.text, line=session.staged.origins.get(finding.about))
@@ -49,7 +53,9 @@ def say_findings(session: Session, findings: list[Remark]) -> bool:
 
 
 def commit(session: Session, *, force: bool = False, replace_all: bool = False) -> int:
-    """Check the staged changes and send them. 1 when they are refused; they stay staged then."""
+    """Check the staged changes and send them to the cluster. Return 1 if they are refused, in which case they stay
+    staged.
+    """
     staged = session.staged
     if not staged.changed:
         session.info("there is nothing to commit")
@@ -68,7 +74,8 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
         session.info("commit forced")
     elif findings and session.options.interactive and not session.confirm("commit anyway", default=True):
         return 1
-    if not forced:  # whatever took them out: delete, erase, an editor, a file that does not name them
+    # This covers every way to remove a resource: delete, erase, an editor, or a file that omits it.
+    if not forced:
         refuse_active(session, staged.removed_resources())
     staged.commit(replace_all=replace_all, forced=forced)
     session.wants_wait = True
@@ -83,7 +90,11 @@ def _commit(session: Session, words: list[str]) -> int:
 
 
 def leave(session: Session) -> int:
-    """Changes that are still staged when the level is left: asked about in the interactive shell, else committed."""
+    """Handle changes that are still staged when the user leaves the level.
+
+    The interactive shell asks whether to commit them, unless `--force` is set. Otherwise they are committed without a
+    question.
+    """
     if not session.has_staged_changes:
         return 0
     if session.options.interactive and not session.options.force:
@@ -101,12 +112,13 @@ def _verify(session: Session, words: list[str]) -> int:
 
 
 def _diff(session: Session, words: list[str]) -> int:
-    """What a commit would change, in the configuration language."""
+    """Print what a commit would change, in the configuration language."""
     session.call.out.write(staged_difference(session))
     return 0
 
 
 def staged_difference(session: Session) -> str:
+    """Return a unified diff from the cluster's configuration to the staged one, with secrets hidden."""
     staged = session.staged
     how = Rendering(
         hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False, masks_urls=True
@@ -120,7 +132,7 @@ def staged_difference(session: Session) -> str:
 
 
 def _ptest(session: Session, words: list[str]) -> int:
-    """What the cluster would do with the staged configuration."""
+    """Show what the cluster would do with the staged configuration."""
     arguments = ["--xml-pipe", "--simulate"]
     for word in words:
         if word and set(word) == {"v"}:
@@ -154,7 +166,7 @@ def _schema(session: Session, words: list[str]) -> int:
 
 
 def _upgrade(session: Session, words: list[str]) -> int:
-    """The configuration to today's schema, at once."""
+    """Upgrade the cluster's configuration to the current schema immediately, without staging the change."""
     if words not in ([], ["force"]):
         raise session.usage("upgrade [force]")
     if session.has_staged_changes:
@@ -194,7 +206,7 @@ def _get_property(session: Session, words: list[str]) -> int:
 
 
 def _validate_all(session: Session, words: list[str]) -> int:
-    """The agent's own opinion of a resource's parameters."""
+    """Run the agent's `validate-all` action on the staged parameters of a resource."""
     if len(words) != 1:
         raise session.usage("validate-all RESOURCE")
     found = find(session.staged.configuration, words[0])
@@ -233,7 +245,7 @@ def _validate_all(session: Session, words: list[str]) -> int:
 
 
 def _rsctest(session: Session, words: list[str]) -> int:
-    """Run the agents past the cluster: is it there, does it start and stop?"""
+    """Run the validate and monitor actions of each resource's agent directly, bypassing the cluster."""
     if not words:
         raise session.usage("rsctest RESOURCE [RESOURCE ...]")
     if os.geteuid() != 0:

@@ -1,8 +1,11 @@
-"""configure: load: a file of the configuration language, or XML, into the staged configuration.
+"""The `configure load` command: load a file, in the configuration language or in XML, into the staged configuration.
 
-The lines of a file may stand in any order: what others refer to comes first. `update` makes each object what its line
-says (nodes and options keep what is not said), `replace` begins with an empty configuration but for the nodes, `push`
-takes out what is not in the file. All of a file goes in, or nothing.
+The lines of a file may be in any order, because objects that others refer to are loaded first. A file is loaded
+completely or not at all. There are three methods:
+
+- `update` makes each object match its line. Nodes and options keep the values that the file does not mention.
+- `replace` starts from a configuration that is empty except for the nodes.
+- `push` removes the objects that are not in the file.
 """
 
 from __future__ import annotations
@@ -41,6 +44,8 @@ _ORDER = {
 
 
 class LoadedLine(msgspec.Struct, frozen=True, kw_only=True):
+    """One object definition from a file, with its line number and its comments."""
+
     number: int
     keyword: str
     words: list[str]
@@ -48,15 +53,19 @@ class LoadedLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_source(session: Session, name: str) -> str:
+    """Return the text of the file or URL `name`. Raises CommandFailed if it cannot be read or the download is too
+    large.
+    """
     if name.startswith(("http://", "https://", "ftp://", "file://")):
-        import ssl  # late: half of the time that a short command has
+        import ssl  # Imported late: it takes half of the time budget of a short command.
         from urllib.error import URLError
         from urllib.request import urlopen
 
         context = ssl.create_default_context()
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # else Python 3.13 refuses what plain openssl makes
+        # Otherwise Python 3.13 rejects certificates made by plain openssl.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         try:
-            with urlopen(name, timeout=URL_SECONDS, context=context) as answer:  # the user names the address
+            with urlopen(name, timeout=URL_SECONDS, context=context) as answer:  # The user chose this URL.
                 data: bytes = answer.read(URL_BYTES_MAX + 1)
         except (URLError, OSError, ValueError) as error:
             raise CommandFailed(Exit.NOINPUT, f"cannot read {name}: {error}") from None
@@ -70,7 +79,10 @@ def read_source(session: Session, name: str) -> str:
 
 
 def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
-    """The lines of a file, what others need first. LanguageError with the number of the line at fault."""
+    """Split a file into object definitions, sorted so that objects come before those that refer to them.
+
+    Raises LanguageError with the number of the faulty line.
+    """
     check_length(text)
     text, note = straighten(text)
     if note:
@@ -109,7 +121,7 @@ def _xml_of(number: int, text: str) -> Element:
 
 
 def named_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
-    """(keyword, id) of what the lines define, as objects are named."""
+    """Return the (keyword, id) of each object that the lines define, in the form that staged objects use."""
     named: set[tuple[str, str]] = set()
     for line in lines:
         words = line.words[1:]
@@ -136,6 +148,10 @@ def named_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
 
 
 def put_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> None:
+    """Stage the object of each line, and print any advice with its line number.
+
+    With `whole`, nodes and option sets are replaced by their line instead of being merged with it.
+    """
     staged = session.staged
     for line in lines:
         for text in advice.on_words(line.words):
@@ -187,6 +203,7 @@ def from_xml(session: Session, text: str, method: str) -> set[str]:
 
 
 def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
+    """Return the objects of `configuration` that are not inside a group, clone or other container."""
     found: list[tuple[Element, ObjectKind]] = []
     for each in objects(configuration):
         parent = each.element.getparent()
@@ -196,8 +213,9 @@ def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
 
 
 def _put_element(cib: Cib, element: Element, keyword: str) -> None:
+    """Insert a copy of `element` into the CIB. An existing object of that kind and id is merged with it or replaced."""
     kind = BY_KEYWORD[keyword]
-    for inner in element.iter(*RESOURCE_TAGS):  # what is a member now stands nowhere else
+    for inner in element.iter(*RESOURCE_TAGS):  # Remove each new member from its previous position.
         for other in named(cib, inner.get("id") or "")[:1] if inner is not element else ():
             cib.unindex_subtree(other.element)
             detached(other.element)
@@ -218,7 +236,10 @@ def _put_element(cib: Cib, element: Element, keyword: str) -> None:
 
 
 def _drop_others(configuration: Element, named: set[tuple[str, str]]) -> None:
-    """Take out the objects that are not `named`; members of a container that goes stand alone if they are named."""
+    """Remove every object, except nodes, whose (keyword, id) is not in `keep`.
+
+    Members of a removed container become top-level resources if they are in `keep`.
+    """
     for each in list(objects(configuration)):
         if (each.keyword, each.id) in named or each.keyword == "node":
             continue
@@ -233,7 +254,7 @@ def _drop_others(configuration: Element, named: set[tuple[str, str]]) -> None:
 
 
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
-    """All or nothing, into the staged configuration."""
+    """Load `text` into the staged configuration, completely or not at all."""
     was_auto = failover_time.is_auto(session.staged.cib)
     with session.staged.step():
         named_options = from_xml(session, text, method) if xml else _from_lines(session, text, method)
@@ -258,7 +279,9 @@ def _from_lines(session: Session, text: str, method: str) -> set[str]:
 
 
 def _plain_nodes(session: Session, lines: list[LoadedLine]) -> None:
-    """Stage the lines of nodes as a whole: with replace and push a node that is named has exactly what its line says."""
+    """Stage the node lines again without merging: after `replace` or `push`, a listed node has exactly what its line
+    says.
+    """
     for line in lines:
         if line.keyword == "node" and line.words[0] != "xml":
             session.staged.put(line.words, line.comments, line=line.number, whole=True)

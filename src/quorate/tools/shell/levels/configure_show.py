@@ -1,4 +1,7 @@
-"""configure: show, save, edit and filter: the configuration as text, and text back into the configuration."""
+"""The `configure` commands `show`, `save`, `edit` and `filter`.
+
+They render the staged (not yet committed) configuration as text. `edit` and `filter` also load the changed text back.
+"""
 
 from __future__ import annotations
 
@@ -20,23 +23,25 @@ from ..session import Session
 from ..structure import delete, refers_to, require, suggestion
 from . import Command, configure_load
 
-# Which objects a command is about: ids, patterns, `type:`, `tag:`, `related:`, `changed`, joined by `and` and `or`.
+# A command selects objects by id, glob pattern, `type:`, `tag:`, `related:` or `changed`, combined with `and` and `or`.
 
 
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
-    """The objects that a command's words select. `missing`: names for which there is no object. `hide`: patterns of attribute names to
-    obscure."""
+    """The objects that a command's arguments select, and how to show them."""
 
     objects: list[Object]
-    missing: list[str]
-    hide: tuple[str, ...]
+    missing: list[str]  # Names that match no object.
+    hide: tuple[str, ...]  # Patterns of attribute names whose values are obscured.
     xml: bool
-    everything: bool
+    everything: bool  # True if no selector was given, so that all objects are selected.
 
 
 def _select(staged: StagedCib, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
-    """The objects that a command's words select. The word `xml` may stand first or behind `obscure:`, which adds to what is hidden
-    anyway."""
+    """Return the objects that `args` select.
+
+    An `obscure:PATTERN` argument adds to the patterns in `hide`. If the first of the other arguments is `xml`, the
+    output is XML.
+    """
     xml = False
     hide += tuple(word[8:] for word in words if word.startswith("obscure:"))
     terms = [word for word in words if not word.startswith("obscure:")]
@@ -71,6 +76,7 @@ def _may_be_empty(term: str) -> bool:
 
 
 def _term(staged: StagedCib, everything: list[Object], term: str) -> list[Object]:
+    """Return the objects that one selector matches."""
     word, colon, rest = term.partition(":")
     if term == "changed":
         changed = {(each.keyword, each.id) for each in staged.changed_objects()}
@@ -96,7 +102,10 @@ def _term(staged: StagedCib, everything: list[Object], term: str) -> list[Object
 
 
 def _related(everything: list[Object], name: str) -> list[Object]:
-    """The object, its containers, what refers to it; or all resources of an agent."""
+    """Return the object `name`, its container, and the constraints and tags that refer to it.
+
+    If `name` is an agent, return the resources that use it.
+    """
     found = []
     for each in everything:
         element = each.element
@@ -114,13 +123,14 @@ def _related(everything: list[Object], name: str) -> list[Object]:
 
 
 def _agent_names(found: Object) -> tuple[str, ...]:
+    """Return the short and long names by which the agent of `resource` can be selected."""
     element = found.element
     full = ":".join(p for p in (element.get("class"), element.get("provider"), element.get("type")) if p)
     return (element.get("type") or "", agent_name(element), full)
 
 
 def _require_all(staged: StagedCib, selection: Selection) -> None:
-    """LanguageError for the first name without an object."""
+    """Raise LanguageError for the first name that matches no object."""
     for name in selection.missing:
         raise LanguageError(f"there is no object {name}{suggestion(staged.configuration, name)}")
 
@@ -130,7 +140,7 @@ EDITOR_DEFAULT = "vi"
 
 
 def _hidden_patterns(session: Session) -> tuple[str, ...]:
-    """Names whose values are not shown: the option core.obscure_pattern, else passwords."""
+    """Return the patterns of names whose values are hidden: the option `core.obscure_pattern`, or passwords by default."""
     setting = session.options.settings.get("core.obscure_pattern")
     if setting is None:
         return HIDDEN_DEFAULT
@@ -138,7 +148,7 @@ def _hidden_patterns(session: Session) -> tuple[str, ...]:
 
 
 def chosen_ids(session: Session, names: list[str]) -> list[str]:
-    """Ids of names and patterns (`d*`); LanguageError for one that means nothing."""
+    """Expand names and glob patterns (`d*`) to object ids. Raises LanguageError if one of them matches nothing."""
     found: list[str] = []
     for name in names:
         if not any(letter in name for letter in "*?["):
@@ -165,7 +175,7 @@ def _show(session: Session, words: list[str]) -> int:
 
 
 def _xml_text(session: Session, selection: Selection) -> str:
-    """The whole document, or one with the chosen objects only (whole containers)."""
+    """Return the selection as a CIB document. A selected member is shown with its whole container."""
     root = etree.Element("cib")
     for name, value in session.staged.cib.root.attrib.items():
         root.set(name, value)
@@ -179,6 +189,7 @@ def _xml_text(session: Session, selection: Selection) -> str:
 
 
 def _extract(source: etree._Element, chosen: list[Object]) -> etree._Element:
+    """Return a new `<configuration>` with a copy of each selected object, or of its outermost container."""
     configuration = etree.Element("configuration")
     for name in _ALWAYS_SHOWN:
         etree.SubElement(configuration, name)
@@ -231,7 +242,11 @@ def _text_to_change(session: Session, selection: Selection, *, single_line: bool
 
 
 def _take_back(session: Session, selection: Selection, text: str) -> None:
-    """The objects as the changed text has them; those that are missing in it are deleted. All or nothing."""
+    """Stage the edited text, completely or not at all.
+
+    In the configuration language, selected objects that the text no longer defines are deleted. XML replaces the
+    configuration if everything was selected, and updates it otherwise.
+    """
     staged = session.staged
     with staged.step():
         if selection.xml:

@@ -1,6 +1,8 @@
-"""The level `corosync`: the group layer's own view, with Corosync's words, on either engine.
+"""The `corosync` level of the crm shell: membership, quorum and link status in Corosync's terms.
 
-`corosync.conf` exists where Corosync is the engine; it is shown, and changed by an editor and `corosync-cfgtool -R`.
+It works with either engine of the group (membership and messaging) layer: Corosync or quorate's embedded one.
+`corosync.conf` exists only with Corosync. This level shows the file and reloads it with `corosync-cfgtool -R`; use an
+editor to change it.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ _VIEWS = {
 
 
 def _embedded(session: Session) -> bool:
-    """Whether this node's engine is the embedded one (its settings can be read then, and say so)."""
+    """Return True if this node's settings are readable and select the embedded engine."""
     return group_facts.own_settings(session.call.environ) is not None
 
 

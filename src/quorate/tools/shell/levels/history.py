@@ -1,8 +1,8 @@
-"""The level `history`: what happened on all nodes in one time line, and what the cluster decided and when.
+"""The `history` level of the crm shell: a timeline of events on all nodes, and the scheduler's past transitions.
 
-The time line is made of what is replicated: the operations in the status section of the CIB and the history of fencing.
-It reaches as far back as they do (the last operation of each kind on each node). Transitions are the inputs of the
-scheduler that this node has kept; the node that was the DC has them.
+The timeline is built from replicated data: the operations in the CIB's status section and the fencing history. It
+reaches back only as far as they do (the last operation of each kind on each node). Transitions come from the scheduler
+inputs saved on this node, so they are found on the node that was the DC.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ from . import Command, Level
 STATE_DEFAULT = "/var/lib/quorate"
 _INPUT = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")
 _WORDS = {"0": "ok", "7": "not running", "8": "promoted", "193": "no result yet"}
-SHOWN_DEFAULT = 20
+SHOWN_DEFAULT = 20  # Number of transitions that `history transitions` lists by default.
 
 
 class Happening(msgspec.Struct, frozen=True, order=True):
-    """An event in the history. `at`: seconds of wall time, as the node that it happened on had it."""
+    """One event of the timeline."""
 
-    at: int
+    at: int  # Wall-clock time in seconds, by the clock of the node on which the event happened.
     node: str
     what: str
     resource: str = ""
@@ -49,7 +49,7 @@ class Happening(msgspec.Struct, frozen=True, order=True):
 
 
 def operations(cib: Cib) -> Iterator[Happening]:
-    """Operations of all nodes, from the status section."""
+    """Yield an event for each operation in the CIB's status section."""
     for state in cib.root.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             for op in resource.iterfind("lrm_rsc_op"):
@@ -81,6 +81,7 @@ def _fencing(session: Session) -> Iterator[Happening]:
 
 
 def _copies(cib: Cib) -> Iterator[Happening]:
+    """Yield an event for each time that a resource was found running on several nodes at once."""
     for found in copies(cib.root):
         what = f"{found.resource} WAS FOUND RUNNING on {' and '.join(found.nodes)} at once"
         yield Happening(found.at, found.holders[0], what, found.resource)
@@ -100,13 +101,17 @@ def _timeline(session: Session, words: list[str]) -> int:
     return 0
 
 
-ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})  # their start ends with gratuitous ARP
-TAKEOVER_S = 120  # what is started elsewhere within this after the power is off belongs to the takeover
+# These agents send gratuitous ARP at the end of their start.
+ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})
+# A start on another node within this time after the fencing completed counts as part of the failover.
+TAKEOVER_S = 120
 
 
 def _takeovers(session: Session, words: list[str]) -> int:
-    """Each fencing that succeeded, with what followed: made of what is replicated, so to the second (the log of the DC has
-    the milliseconds)."""
+    """Print each successful fencing and the resource starts that followed it.
+
+    The replicated data has a resolution of one second. The DC's log has the milliseconds.
+    """
     if len(words) > 1:
         raise session.usage("history takeovers [NODE]")
     if not session.live:
@@ -123,7 +128,7 @@ def _takeovers(session: Session, words: list[str]) -> int:
 
 
 def _starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
-    """(when, resource, node, whether it announces an address) of successful starts and promotions."""
+    """Yield (time, resource, node, whether it announces an IP address) for each successful start or promotion."""
     for state in cib.root.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             for op in resource.iterfind("lrm_rsc_op"):
@@ -134,7 +139,7 @@ def _starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
 
 
 def takeover_lines(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
-    """The steps in order; those that did not come are not there."""
+    """Return one line for each step of a failover, in order. Steps that did not happen are left out."""
     began, ended = record.began_at, record.ended_at
     following = sorted(each for each in starts if ended <= each[0] <= ended + TAKEOVER_S and each[2] != record.target)
     by = f"device {record.device}" if record.device != MANUAL else f"confirmed by hand: {record.reason}"
@@ -157,7 +162,7 @@ def _failures(session: Session, words: list[str]) -> int:
 
 
 def _directory(session: Session) -> str:
-    """Where this node keeps the scheduler's inputs."""
+    """Return the directory in which this node saves the scheduler's inputs."""
     path = config_file(session.call.environ)
     try:
         state = raw_settings(path).get("state_dir") or STATE_DEFAULT
@@ -169,7 +174,7 @@ def _directory(session: Session) -> str:
 
 
 def _inputs(session: Session) -> dict[int, str]:
-    """Number -> path, the oldest first."""
+    """Return the paths of the saved scheduler inputs by their number, oldest first."""
     directory = _directory(session)
     try:
         names = os.listdir(directory)

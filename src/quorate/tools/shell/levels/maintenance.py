@@ -1,4 +1,6 @@
-"""The level `maintenance`: leave the cluster, or one resource, alone, and run its agent by hand meanwhile."""
+"""The `maintenance` level of the crm shell: put the cluster or one resource into maintenance mode, and run agent
+actions by hand meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from ..session import Session
 from . import Command, Level
 from .resource import resource
 
-_ACTIONS = {
+_ACTIONS = {  # The `crm_resource` option for each agent action.
     "start": "force-start",
     "stop": "force-stop",
     "monitor": "force-check",
@@ -26,6 +28,10 @@ _ACTIONS = {
 
 
 def _switch(value: str) -> Callable[[Session, list[str]], int]:
+    """Return a command handler that sets maintenance mode to `value` for the named resource, or for the cluster if none
+    is named.
+    """
+
     def run(session: Session, words: list[str]) -> int:
         if len(words) > 1:
             raise session.usage("on|off [RESOURCE]")
@@ -47,7 +53,9 @@ def _value(element: Element, name: str) -> str | None:
 
 
 def in_maintenance(session: Session, name: str) -> bool:
-    """The cluster, the resource, or what it is in."""
+    """Return True if the cluster is in maintenance mode, or the resource or one of its parents is in maintenance or
+    unmanaged.
+    """
     found = resource(session, name).element
     if options_at(session.cib(), session.call.now()).maintenance_mode:
         return True
@@ -58,7 +66,7 @@ def in_maintenance(session: Session, name: str) -> bool:
 
 
 def _action(session: Session, words: list[str]) -> int:
-    """Run the agent here, past the cluster; only where the cluster does not look."""
+    """Run an agent action on this node, bypassing the cluster. This is refused while the cluster manages the resource."""
     if len(words) != 2 or words[1] not in _ACTIONS:
         raise session.usage(f"action RESOURCE {'|'.join(_ACTIONS)}")
     if not in_maintenance(session, words[0]):

@@ -1,4 +1,4 @@
-"""The level `node`: standby, maintenance, attributes of nodes."""
+"""The `node` level of the crm shell: standby, maintenance, fencing, deletion and attributes of nodes."""
 
 from __future__ import annotations
 
@@ -30,17 +30,19 @@ def _name(element: Element) -> str:
 
 
 def _element(session: Session, name: str) -> Element:
+    """Return the `<node>` element with this name or id. Raises LanguageError if the cluster has no such node."""
     found = _elements(session)
     for element in found:
         if same(_name(element), name) or element.get("id") == name:
             return element
     remote = names_in(session.cib().configuration)
-    if name in remote:  # it gets an element with its first attribute
+    if name in remote:  # A remote node has no element until its first attribute is set.
         return etree.Element("node", id=name, uname=name, type="remote")
     raise LanguageError(f"{name} is no node of the cluster{did_you_mean(name, [*map(_name, found), *remote])}")
 
 
 def _nodes_and_lifetime(session: Session, words: list[str]) -> tuple[list[str], str]:
+    """Parse `[NODE ...|--all] [reboot|forever]`. The defaults are the local node and `forever`."""
     rest = [word for word in words if word != "--all"]
     lifetime = "forever"
     if rest and rest[-1] in _LIFETIMES:
@@ -74,7 +76,11 @@ def _set_on_all(session: Session, names: list[str], section: str, attribute: str
 
 
 def _online(session: Session, words: list[str]) -> int:
-    """A node that was never in standby has nothing to be taken back. Access lists may allow only one of the two places."""
+    """Take nodes out of standby.
+
+    The transient and the permanent `standby` attribute are each changed only if set, because ACLs may allow writing
+    only one of them. A node that was never in standby is left unchanged.
+    """
     names, _ = _nodes_and_lifetime(session, words)
     for name in names:
         element = _element(session, name)
@@ -112,6 +118,10 @@ def _ready(session: Session, words: list[str]) -> int:
 
 
 def _attributes(what: str, *options: str) -> Callable[[Session, list[str]], int]:
+    """Return the handler of `NODE show|set|delete NAME [VALUE]`. `options` select the kind of attribute in
+    `crm_attribute`.
+    """
+
     def run(session: Session, words: list[str]) -> int:
         if len(words) < 3 or words[1] not in ("show", "set", "delete") or (words[1] == "set") != (len(words) == 4):
             raise session.usage(f"{what} NODE show|set|delete NAME [VALUE]")

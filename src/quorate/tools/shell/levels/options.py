@@ -1,4 +1,4 @@
-"""The level `options`: how this shell behaves, for as long as it lasts."""
+"""The `options` level of the crm shell: preferences of the shell itself, which last until it exits."""
 
 from __future__ import annotations
 
@@ -15,13 +15,17 @@ from . import Command, Level
 
 
 class _Option(msgspec.Struct, frozen=True, kw_only=True):
+    """A shell option: its description, its allowed values, and the functions that read and change it."""
+
     text: str
-    values: tuple[str, ...]  # empty: anything
+    values: tuple[str, ...]  # The allowed values. If this is empty, any value is allowed.
     get: Callable[[Session], str]
     set: Callable[[Session, str], None]
 
 
 def _flag(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
+    """Return the getter and setter of the boolean `session.options.<name>`."""
+
     def get(session: Session) -> str:
         return "yes" if getattr(session.options, name) else "no"
 
@@ -32,7 +36,9 @@ def _flag(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str],
 
 
 def _variable(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
-    """Kept in the environment, where the commands that start an editor or a pager look."""
+    """Return the getter and setter of an environment variable. Commands that start an editor or a pager read it from
+    there.
+    """
 
     def get(session: Session) -> str:
         return session.call.environ.get(name, "")

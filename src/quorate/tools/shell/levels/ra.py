@@ -1,6 +1,6 @@
-"""The level `ra`: which agents are installed here, what they say about themselves, and whether they take parameters.
+"""The `ra` level of the crm shell: list the installed resource agents, show their metadata, and validate parameters.
 
-Agents are those of this machine; other nodes may have others.
+It sees only the agents on this machine. Other nodes may have different ones.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def _list(session: Session, words: list[str]) -> int:
 
 
 def _columns(names: list[str], count: int = 3) -> list[str]:
-    """Row by row, as crmsh prints them."""
+    """Lay out `names` in `count` columns, filled row by row as crmsh does."""
     rows = [names[place : place + count] for place in range(0, len(names), count)]
     return ["".join(f"{name:<26}" for name in row).rstrip() for row in rows]
 
@@ -84,7 +84,9 @@ def _providers(session: Session, words: list[str]) -> int:
 
 
 def _spec(session: Session, words: list[str], usage: str) -> str:
-    """`ocf:heartbeat:IPaddr2` of `IPaddr2`, of `IPaddr2 ocf heartbeat` or of the whole name."""
+    """Return the full agent name, such as `ocf:heartbeat:IPaddr2`, for `IPaddr2`, `IPaddr2 ocf heartbeat` or the full
+    name itself.
+    """
     if len(words) == 1:
         standard, provider, kind = AgentBook(session.call.environ).resolve(words[0])
         if kind == words[0] and not agents.providers(session.call.environ, kind):
@@ -97,7 +99,7 @@ def _spec(session: Session, words: list[str], usage: str) -> str:
 
 
 def _plain(session: Session, kind: str) -> tuple[str, str | None]:
-    """The class of a bare name that no OCF agent has."""
+    """Return the class and provider for a bare agent name that no OCF provider has. The fallback is `ocf:heartbeat`."""
     for standard in ("stonith", "lsb", "systemd"):
         if kind in agents.agents(session.call.environ, standard):
             return standard, None
@@ -120,7 +122,7 @@ def _info(session: Session, words: list[str]) -> int:
 
 
 def describe(spec: str, known: Metadata) -> list[str]:
-    """The page about an agent."""
+    """Return the lines that `ra info` prints about an agent."""
     lines = [f"{known.short or known.name} ({spec})", "", *_paragraphs(known.long, "")]
     if known.parameters:
         lines += ["", "Parameters (*: required, []: default):", ""]
@@ -174,7 +176,9 @@ def _meta(session: Session, words: list[str]) -> int:
 
 
 def _validate(session: Session, words: list[str]) -> int:
-    """Against the metadata first: what the agent does not know is named; then the agent itself is asked."""
+    """Check parameters against the agent's metadata, reporting unknown and missing ones, and then let the agent
+    validate them.
+    """
     if not words:
         raise session.usage("ra validate [CLASS:[PROVIDER:]]TYPE [NAME=VALUE ...]")
     spec = _spec(session, words[:1], "ra validate AGENT")

@@ -1,4 +1,7 @@
-"""The level `resource`: start, stop, move and look after resources."""
+"""The `resource` level of the crm shell: start, stop, move, clean up and trace resources, and change their attributes.
+
+Unlike those of `configure`, these commands take effect immediately. Most of them call `crm_resource`.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,15 @@ from ..structure import did_you_mean, find
 from . import Command, Level
 
 META = "meta_attributes"
-_LIFETIME = lazy_pattern(r"P\S+", re.IGNORECASE)
+_LIFETIME = lazy_pattern(r"P\S+", re.IGNORECASE)  # An ISO 8601 duration, such as PT1H.
 TRACE_DIRECTORY = "/var/lib/heartbeat/trace_ra"
 _TRACED = ("start", "stop")
 
 
 def resource(session: Session, name: str) -> Object:
-    """The resource in the configuration as it is now. LanguageError with what may have been meant."""
+    """Return the resource `name` from the current configuration. Raises LanguageError, with a spelling suggestion, if
+    there is none.
+    """
     found = find(session.cib().configuration, name)
     if found is None or found.element.tag not in RESOURCE_TAGS:
         known = [each.id for each in session.staged.objects() if each.element.tag in RESOURCE_TAGS]
@@ -36,7 +41,7 @@ def resource(session: Session, name: str) -> Object:
 
 
 def set_meta(session: Session, names: list[str], attribute: str, value: str) -> int:
-    """Set a meta attribute of all these resources, once it is known that all are there."""
+    """Check that all named resources exist, then set a meta attribute on each of them."""
     for name in names:
         resource(session, name)
     for name in names:
@@ -51,6 +56,8 @@ def set_meta(session: Session, names: list[str], attribute: str, value: str) -> 
 
 
 def _for_all(attribute: str, value: str, usage: str) -> Callable[[Session, list[str]], int]:
+    """Return a command handler that sets a meta attribute on every resource named in its arguments."""
+
     def run(session: Session, words: list[str]) -> int:
         if not words:
             raise session.usage(usage)
@@ -67,7 +74,10 @@ def _maintenance(session: Session, words: list[str]) -> int:
 
 
 def _attribute(option: str | None, what: str) -> Callable[[Session, list[str]], int]:
-    """show, set or delete one attribute with crm_resource."""
+    """Return a command handler that shows, sets or deletes one attribute with `crm_resource`.
+
+    `option` selects the kind of attribute. None means the resource's parameters.
+    """
 
     def run(session: Session, words: list[str]) -> int:
         usage = f"{what} RESOURCE show|set|delete NAME [VALUE]"
@@ -89,6 +99,8 @@ def _attribute(option: str | None, what: str) -> Callable[[Session, list[str]], 
 
 
 def _role(role: str) -> Callable[[Session, list[str]], int]:
+    """Return a command handler that sets the `target-role` of a promotable clone to `role`."""
+
     def run(session: Session, words: list[str]) -> int:
         if len(words) != 1:
             raise session.usage("promote|demote CLONE")
@@ -118,7 +130,7 @@ def is_promotable(element: Element) -> bool:
 
 
 def _place_words(session: Session, words: list[str]) -> tuple[str, str | None, str | None, bool]:
-    """resource, node, lifetime, force of the words behind move and ban."""
+    """Parse the arguments of `move` and `ban` into (resource, node, lifetime, force)."""
     rest = [word for word in words if word not in ("force", "--force")]
     force = len(rest) < len(words) or session.options.force
     lifetime = None
@@ -256,6 +268,8 @@ def _why(session: Session, words: list[str]) -> int:
 
 
 def _history(option: str) -> Callable[[Session, list[str]], int]:
+    """Return the handler of `cleanup` or `refresh`, which runs `crm_resource` with `option`."""
+
     def run(session: Session, words: list[str]) -> int:
         arguments = [option]
         rest = [word for word in words if word != "force"]
@@ -300,7 +314,10 @@ def _traced_primitive(session: Session, name: str) -> Object:
 
 
 def _trace_operations(session: Session, found: Object, words: list[str]) -> list[Element]:
-    """Operations to trace; those that are not written down are made (start and stop for all)."""
+    """Return the operations to trace for `args`, which is [OPERATION [INTERVAL]], adding any that are not configured.
+
+    Without arguments these are all configured operations plus start and stop. A monitor operation is never added.
+    """
     operations = found.element.find("operations")
     existing = list(operations) if operations is not None else []
     if not words:
@@ -371,7 +388,7 @@ def _untrace(session: Session, words: list[str]) -> int:
 
 
 def _drop_trace(op: Element) -> None:
-    """Take the trace out, and the operation with it where it was made for the trace."""
+    """Remove the trace attributes from `op`, and remove `op` itself if it existed only for the trace."""
     dropped = False
     for pairs in op.findall("instance_attributes"):
         for pair in pairs.findall("nvpair"):

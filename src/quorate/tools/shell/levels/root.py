@@ -1,4 +1,4 @@
-"""What stands at the top: status, verify."""
+"""The top level of the crm shell: the commands `status`, `report` and `verify`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
 
-_STATUS = {
+_STATUS = {  # The `crm_mon` flag for each keyword of `status`.
     "bynode": "n",
     "inactive": "r",
     "ops": "o",
@@ -33,7 +33,7 @@ def _status(session: Session, words: list[str]) -> int:
             arguments.append("--as-xml")
         elif word == "simple":
             arguments.append("-s")
-        elif word.startswith("-"):  # crm_mon's own
+        elif word.startswith("-"):  # Pass crm_mon's own options through.
             arguments.append(word)
         elif word in _STATUS:
             arguments.append(f"-{_STATUS[word]}")

@@ -1,4 +1,4 @@
-"""The level `site`: tickets of clusters on several sites, by hand."""
+"""The `site` level of the crm shell: manage the tickets of a multi-site cluster by hand, with `crm_ticket`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def _ticket(session: Session, words: list[str]) -> int:
     question = _ASKED.get(action)
     if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
         return session.error("nothing was done")
-    force = ["--force"] if question is not None else []  # it was asked for here
+    force = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
     code = session.run("crm_ticket", "-t", ticket, *_ACTIONS[action], *force)
     session.wants_wait = action not in ("show", "time")
     return code

@@ -1,7 +1,7 @@
-"""The level `template`: ready-made pieces of configuration with blanks to fill in.
+"""The `template` level of the crm shell: ready-made pieces of configuration with placeholders to fill in.
 
-A template is a file of the configuration language with `%name` for what has to be filled in, and comments in front that
-say what for. Values are kept in the session; `apply` loads the result into the staged configuration.
+A template is text in the configuration language in which `%name` marks a placeholder (a "blank"). `apply` takes the
+values from its arguments and loads the result into the staged configuration.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _BLANK = lazy_pattern(r"%([a-z][a-z0-9_]*)")
 
 class Template(msgspec.Struct, frozen=True, kw_only=True):
     summary: str
-    blanks: dict[str, str]  # name -> what it is for
+    blanks: dict[str, str]  # The description of each placeholder, by name.
     text: str
 
 
